@@ -1143,6 +1143,114 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/board": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the tasks of runs and of fleets' coding agents by state, the most recent first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getBoard"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/coding-agents/{agent}/tasks/{task}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get a task of a fleet's coding agent, with its conversation
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getFleetTask"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/changes/{change}/files": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the files of the task's latest change */
+        readonly get: operations["listFleetTaskFiles"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/changes/{change}/diff": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Get the side-by-side diff of one file of that change */
+        readonly get: operations["getFleetTaskDiff"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Send a message and line comments to the task's agent, under the fleet's budget, policy and halts */
+        readonly post: operations["replyToFleetTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/approve": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Approve the task's held change. Fails if it holds another */
+        readonly post: operations["approveFleetTask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/transcript": {
         readonly parameters: {
             readonly query?: never;
@@ -1240,7 +1348,7 @@ export interface paths {
         };
         readonly get?: never;
         readonly put?: never;
-        /** Send a message to a task's agent. A run that has ended continues under its own limits */
+        /** Send a message and line comments to a task's agent. A run that has ended continues under its own limits */
         readonly post: operations["replyToTask"];
         readonly delete?: never;
         readonly options?: never;
@@ -1358,13 +1466,45 @@ export interface components {
             /** @description What the task requires of its agent */
             readonly capabilities?: readonly string[];
         };
-        readonly AddTaskResponse: {
-            readonly run: string;
-            readonly task: {
-                readonly id: string;
-                readonly state: string;
-                readonly detail: string;
-            };
+        /** Alert */
+        readonly Alert: {
+            /** @description The host, node or fleet */
+            readonly subject: string;
+            /** @description The alert rule, or a kind of `attention` in `skein status` */
+            readonly rule: string;
+            /** @enum {string} */
+            readonly severity: "page" | "ticket";
+            readonly detail: string;
+            /** @description What to do: the runbook's section in Markdown, or a short step; may be empty */
+            readonly advice: string;
+            /** @description The place of that section in the package */
+            readonly runbook: string | null;
+        };
+        /** Approval */
+        readonly Approval: {
+            /** @description `approval/` and the start of `hash`, so the id also names the content */
+            readonly id: string;
+            readonly fleet: string;
+            /** @description Who handles the message once it is approved. Empty for an output */
+            readonly agents: readonly string[];
+            /** @description The text of the policy's `@approval` annotation */
+            readonly reason: string;
+            readonly type: string;
+            /** @description A list leaves out the data of a large message */
+            readonly data?: unknown;
+            readonly messageId: string;
+            readonly correlation: string;
+            readonly hash: string;
+            readonly requestedAt: string;
+        };
+        /** ApprovalDecision */
+        readonly ApprovalDecision: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly decision: "approve" | "reject";
+            readonly by: string;
+            /** @enum {string} */
+            readonly applied: "now" | "on-next-start";
         };
         readonly ApproveChangeRequest: {
             /** @description The commit that was reviewed. Fails if the task holds another */
@@ -1374,26 +1514,53 @@ export interface components {
         };
         readonly ApproveChangeResponse: {
             readonly run: string;
-            readonly task: {
-                readonly id: string;
-                readonly state: string;
-                readonly detail: string;
-            };
+            readonly task: components["schemas"]["TaskState"];
             readonly decision: string;
             readonly next: readonly string[];
+        };
+        readonly ApproveFleetTaskRequest: {
+            readonly change: string;
         };
         readonly ApproveMessageRequest: {
             /** @description Refuses the decision unless the message has this hash */
             readonly hash?: string;
             readonly comment?: string;
         };
-        readonly ApproveMessageResponse: {
-            readonly id: string;
+        /** Board */
+        readonly Board: {
+            readonly items: readonly components["schemas"]["BoardCard"][];
+            readonly next: string | null;
+            readonly counts: components["schemas"]["BoardCounts"];
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
+        /** BoardCard */
+        readonly BoardCard: {
             /** @enum {string} */
-            readonly decision: "approve" | "reject";
-            readonly by: string;
-            /** @enum {string} */
-            readonly applied: "now" | "on-next-start";
+            readonly column: "queued" | "working" | "needs-you" | "not-done" | "done";
+            /** @description Of the task, or of its ticket */
+            readonly state: string;
+            readonly run: string | null;
+            readonly fleet: string | null;
+            readonly agent: string;
+            readonly task: string | null;
+            readonly title: string;
+            readonly detail: string;
+            readonly since: string;
+            readonly ticket: components["schemas"]["TicketLink"] | null;
+            readonly pullRequest: string | null;
+            readonly landedOn: string | null;
+        };
+        /**
+         * BoardCounts
+         * @description The number of tasks in each column of the board
+         */
+        readonly BoardCounts: {
+            readonly queued: number;
+            readonly working: number;
+            readonly "needs-you": number;
+            readonly "not-done": number;
+            readonly done: number;
         };
         /** CanaryTally */
         readonly CanaryTally: {
@@ -1420,14 +1587,6 @@ export interface components {
             /** @description What is missing from this answer, in sentences */
             readonly notes: readonly string[];
         };
-        readonly CancelTaskResponse: {
-            readonly run: string;
-            readonly task: {
-                readonly id: string;
-                readonly state: string;
-                readonly detail: string;
-            };
-        };
         /** CancelledMessages */
         readonly CancelledMessages: {
             readonly cancelled: readonly string[];
@@ -1437,6 +1596,91 @@ export interface components {
                 readonly id: string;
                 readonly error: string;
             }[];
+        };
+        /** ChangedFile */
+        readonly ChangedFile: {
+            readonly path: string;
+            readonly from: string | null;
+            /** @description added, modified, deleted, renamed or retyped */
+            readonly status: string;
+            readonly modes: readonly string[];
+            readonly binary: boolean;
+            readonly added: number;
+            readonly removed: number;
+            /** @description The kinds of the reasons for review that name this file */
+            readonly heldFor: readonly string[];
+        };
+        /** ChangedFiles */
+        readonly ChangedFiles: {
+            readonly items: readonly components["schemas"]["ChangedFile"][];
+            readonly next: string | null;
+            readonly change: string;
+            readonly total: number;
+            readonly added: number;
+            readonly removed: number;
+        };
+        /** CheckVerdict */
+        readonly CheckVerdict: {
+            readonly check: string;
+            /** @description `green` (passed), `red` (failed), `timed-out` or `unavailable` (could not run) */
+            readonly status: string;
+            readonly cause: string;
+            readonly passed: number;
+            readonly failed: number;
+            /** @description The number of tests that were skipped */
+            readonly skipped: number;
+            readonly findings: number;
+            readonly durationMs: number;
+            /** @description Whether the result was reused from an identical tree */
+            readonly cached: boolean;
+        };
+        /** CodingAgent */
+        readonly CodingAgent: {
+            readonly name: string;
+            readonly description: string;
+            readonly capabilities: readonly string[];
+            /** @description Millionths of a USD; null if unknown */
+            readonly attemptPrice: number | null;
+            readonly reputation: {
+                readonly score: number;
+                readonly parts: {
+                    readonly accuracy: number;
+                    readonly contribution: number;
+                    readonly efficiency: number;
+                    readonly trust: number;
+                };
+                /** @description Halves every 30 days */
+                readonly successes: number;
+                /** @description Halves every 30 days */
+                readonly failures: number;
+                readonly capabilities: readonly {
+                    readonly name: string;
+                    /** @description Halves every 30 days */
+                    readonly successes: number;
+                    /** @description Halves every 30 days */
+                    readonly failures: number;
+                }[];
+                /** @description Halves every 30 days */
+                readonly tasks: number;
+                /** @description Halves every 30 days */
+                readonly shares: number;
+                /** @description Millionths of a USD; null if unknown */
+                readonly meanCost: number | null;
+                /** @description Millionths of a USD; null if unknown */
+                readonly costPerLanded: number | null;
+                readonly attempts: number;
+                readonly landed: number;
+                readonly reverted: number;
+                readonly builtOn: number;
+                readonly takenOver: number;
+            };
+            readonly reverts: readonly {
+                readonly run: string;
+                readonly task: string;
+                readonly commit: string;
+            }[];
+            readonly otherAttempts: number;
+            readonly resetAt: string | null;
         };
         readonly CompleteCallbackResponse: {
             /** @constant */
@@ -1521,6 +1765,25 @@ export interface components {
             }[];
             readonly error?: string;
         };
+        /** DiffHunk */
+        readonly DiffHunk: {
+            readonly head: string;
+            readonly rows: readonly components["schemas"]["DiffRow"][];
+        };
+        /** DiffLine */
+        readonly DiffLine: {
+            readonly number: number;
+            readonly parts: readonly {
+                readonly text: string;
+                readonly differs: boolean;
+            }[];
+        };
+        /** DiffRow */
+        readonly DiffRow: {
+            readonly before: components["schemas"]["DiffLine"] | null;
+            readonly after: components["schemas"]["DiffLine"] | null;
+            readonly same: boolean;
+        };
         readonly DropDeadLetterResponse: {
             /** @description A ledger name such as `host/flow/support`, or the number of a run */
             readonly host: string;
@@ -1533,6 +1796,11 @@ export interface components {
         };
         readonly DropDeadLettersRequest: {
             readonly letters: readonly components["schemas"]["DeadLetterAddress"][];
+        };
+        /** EditedTask */
+        readonly EditedTask: {
+            readonly run: string;
+            readonly task: components["schemas"]["TaskState"];
         };
         readonly ExportUserRequest: {
             readonly user: string;
@@ -1550,6 +1818,12 @@ export interface components {
             readonly queued: readonly unknown[];
             /** @description What was not reached, and why. Empty if the result is complete */
             readonly unreached: readonly string[];
+        };
+        /** FileDiff */
+        readonly FileDiff: {
+            readonly items: readonly components["schemas"]["DiffHunk"][];
+            readonly next: string | null;
+            readonly omitted: string | null;
         };
         readonly FindMessagesResponse: {
             readonly items: readonly {
@@ -1689,6 +1963,39 @@ export interface components {
             readonly tokens: number;
             readonly usd: number;
         };
+        /** FleetTask */
+        readonly FleetTask: {
+            readonly title: string;
+            readonly text: string;
+            /** @description working, needs-input, held, landed or not-done */
+            readonly state: string;
+            /** @description The question, why the task is not done, or the agent's last message */
+            readonly message: string;
+            /** @description What shows that the landed work is complete */
+            readonly completion: string;
+            readonly needsReview: readonly components["schemas"]["ReviewReason"][];
+            readonly change: string | null;
+            readonly branch: string | null;
+            /** @description In millionths of a USD */
+            readonly cost: number;
+            readonly messages: readonly {
+                readonly by: string;
+                readonly text: string;
+            }[];
+            readonly correlation: string | null;
+            readonly local: {
+                readonly run: string;
+                readonly task: string;
+            } | null;
+            readonly ticket: components["schemas"]["TicketLink"] | null;
+            readonly pullRequest: string | null;
+        };
+        /** FleetTaskName */
+        readonly FleetTaskName: {
+            readonly fleet: string;
+            readonly agent: string;
+            readonly task: string;
+        };
         readonly ForgetUserRequest: {
             readonly user: string;
         };
@@ -1745,22 +2052,6 @@ export interface components {
             }[];
             readonly unanswered: readonly string[];
         };
-        readonly GetApprovalResponse: {
-            /** @description `approval/` and the start of `hash`, so the id also names the content */
-            readonly id: string;
-            readonly fleet: string;
-            /** @description Who handles the message once it is approved. Empty for an output */
-            readonly agents: readonly string[];
-            /** @description The text of the policy's `@approval` annotation */
-            readonly reason: string;
-            readonly type: string;
-            /** @description A list leaves out the data of a large message */
-            readonly data?: unknown;
-            readonly messageId: string;
-            readonly correlation: string;
-            readonly hash: string;
-            readonly requestedAt: string;
-        };
         readonly GetDeadLetterResponse: {
             /** @description A ledger name such as `host/flow/support`, or the number of a run */
             readonly host: string;
@@ -1796,30 +2087,6 @@ export interface components {
             };
             /** @description Absent for a timer, and for a message that was too large to keep */
             readonly data?: unknown;
-        };
-        readonly GetDiffResponse: {
-            readonly items: readonly {
-                readonly head: string;
-                readonly rows: readonly {
-                    readonly before: {
-                        readonly number: number;
-                        readonly parts: readonly {
-                            readonly text: string;
-                            readonly differs: boolean;
-                        }[];
-                    } | null;
-                    readonly after: {
-                        readonly number: number;
-                        readonly parts: readonly {
-                            readonly text: string;
-                            readonly differs: boolean;
-                        }[];
-                    } | null;
-                    readonly same: boolean;
-                }[];
-            }[];
-            readonly next: string | null;
-            readonly omitted: string | null;
         };
         readonly GetLedgerEntryResponse: {
             readonly index: number;
@@ -1862,51 +2129,6 @@ export interface components {
                 readonly reason: string | null;
             };
         };
-        readonly GetRunResponse: {
-            readonly run: string;
-            /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
-            readonly phase: string;
-            readonly reason: string;
-            /** @description Where the run stands, in a sentence */
-            readonly status: string;
-            readonly branch: string;
-            readonly startedAt: string;
-            readonly endedAt: string | null;
-            readonly agents: readonly string[];
-            readonly tasks: number;
-            readonly landed: number;
-            /** @description The number of tasks in each state */
-            readonly states: {
-                readonly [key: string]: number;
-            };
-            /** @description In millionths of a USD */
-            readonly cost: {
-                readonly spent: number;
-                /**
-                 * @description Present when the cost is, or includes, an estimate
-                 * @constant
-                 */
-                readonly isEstimate?: true;
-                readonly unknownAttempts: number;
-                readonly limit: number | null;
-            };
-            readonly tokens: {
-                readonly used: number;
-                readonly limit: number | null;
-            };
-            readonly baseline: readonly {
-                readonly check: string;
-                readonly status: string;
-                readonly cause: string;
-                readonly passed: number;
-                readonly failed: number;
-                readonly findings: number;
-                readonly durationMs: number;
-            }[];
-            readonly alerts: readonly string[];
-            /** @description The commands that continue the run, in order */
-            readonly next: readonly string[];
-        };
         readonly GetTaskGraphResponse: {
             readonly items: readonly {
                 readonly id: string;
@@ -1916,84 +2138,6 @@ export interface components {
                 /** @description Positions in `items` */
                 readonly needs: readonly number[];
             }[];
-        };
-        readonly GetTaskResponse: {
-            readonly id: string;
-            readonly title: string;
-            /** @description As in a run summary, or `cancelled` */
-            readonly state: string;
-            readonly detail: string;
-            readonly needs: readonly string[];
-            readonly attempts: readonly {
-                readonly attempt: number;
-                readonly agent: string;
-                readonly outcome: string;
-                readonly startedAt: string;
-                readonly durationMs: number | null;
-                /** @description In millionths of a USD */
-                readonly cost: number | "unknown";
-                /**
-                 * @description Present when the cost is, or includes, an estimate
-                 * @constant
-                 */
-                readonly isEstimate?: true;
-                readonly change: string | null;
-                readonly filesTotal: number;
-                /** @description The agent's last message */
-                readonly said: string;
-                readonly violations: readonly {
-                    readonly rule: string;
-                    readonly detail: string;
-                }[];
-                /** @description What the next attempt is told */
-                readonly failure: string;
-                readonly verdicts: readonly {
-                    readonly check: string;
-                    readonly status: string;
-                    readonly cause: string;
-                    readonly passed: number;
-                    readonly failed: number;
-                    readonly findings: number;
-                    readonly durationMs: number;
-                }[];
-            }[];
-            /** @description Whether its run is live */
-            readonly live: boolean;
-            /** @description Whether its run has a reviewer agent */
-            readonly hasReviewer: boolean;
-            readonly text: string;
-            readonly files: readonly string[];
-            readonly needsReview: readonly {
-                readonly kind: string;
-                readonly detail: string;
-            }[];
-            readonly notes: readonly string[];
-            /** @description Of a landed task: whether it is verified, and who approved it */
-            readonly standing: string;
-            readonly addedBy: string | null;
-            readonly cancelledBy: string | null;
-            /** @description The questions of its agent and the replies of people, oldest first */
-            readonly messages: readonly {
-                /** @enum {string} */
-                readonly from: "agent" | "person";
-                readonly by: string;
-                readonly text: string;
-                readonly at: string;
-            }[];
-            readonly next: string;
-        };
-        readonly GetTranscriptResponse: {
-            readonly items: readonly {
-                readonly at: string;
-                readonly type: string;
-                readonly text: string;
-                readonly tool?: string;
-                readonly input?: string;
-                readonly ok?: boolean;
-            }[];
-            readonly next: string | null;
-            readonly earlier: boolean;
-            readonly note: string | null;
         };
         /** Halt */
         readonly Halt: {
@@ -2060,25 +2204,139 @@ export interface components {
             readonly level?: "FROZEN" | "REDUCING" | "HALTED";
             readonly reason?: string;
         };
+        /** HeldChange */
+        readonly HeldChange: {
+            /** @description Present for a task of a fleet's coding agent. Then `agent` and `task` name it, and `run` may be on another machine */
+            readonly fleet?: string;
+            readonly run: string;
+            readonly task: string;
+            readonly title: string;
+            readonly agent: string;
+            readonly attempt: number;
+            /** @description The commit that an approval or a rejection must name */
+            readonly change: string;
+            readonly reasons: readonly components["schemas"]["ReviewReason"][];
+            readonly filesTotal: number;
+            readonly since: string;
+        };
+        /** Inbox */
+        readonly Inbox: {
+            readonly items: readonly components["schemas"]["InboxItem"][];
+            readonly next: string | null;
+            /** @description Of all kinds */
+            readonly total: number;
+            readonly counts: {
+                readonly unreadable: number;
+                readonly alert: number;
+                readonly halt: number;
+                readonly approval: number;
+                readonly question: number;
+                readonly change: number;
+                readonly "dead-letter": number;
+                readonly conflict: number;
+            };
+        };
+        /** InboxItem */
+        readonly InboxItem: {
+            /** @constant */
+            readonly kind: "unreadable";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: {
+                readonly detail: string;
+            };
+        } | {
+            /** @constant */
+            readonly kind: "alert";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["Alert"];
+        } | {
+            /** @constant */
+            readonly kind: "halt";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["Halt"];
+        } | {
+            /** @constant */
+            readonly kind: "approval";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["Approval"];
+        } | {
+            /** @constant */
+            readonly kind: "question";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["Question"];
+        } | {
+            /** @constant */
+            readonly kind: "change";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["HeldChange"];
+        } | {
+            /** @constant */
+            readonly kind: "dead-letter";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: {
+                /** @description A ledger name such as `host/flow/support`, or the number of a run */
+                readonly host: string;
+                readonly key: string;
+                readonly fleet: string | null;
+                /** @description The id of the input that led to it */
+                readonly correlation: string | null;
+                readonly type: string;
+                readonly source: string;
+                readonly audience: string;
+                readonly reason: string;
+                readonly detail: string;
+                readonly at: string;
+                readonly attempts: number;
+                /** @description A retry continues at the failed step, and repeats nothing that has finished */
+                readonly resumes: boolean;
+                /** @description It will be retried when its host is next opened */
+                readonly retryPending: boolean;
+            };
+        } | {
+            /** @constant */
+            readonly kind: "conflict";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["MemoryConflict"];
+        };
         readonly LandRunRequest: {
             readonly plan: string;
         };
-        readonly LandRunResponse: {
+        /** LandedRun */
+        readonly LandedRun: {
             readonly branch: string;
             readonly how: string;
             readonly from: string;
             readonly to: string;
             readonly tasks: readonly string[];
             readonly notes: readonly string[];
-            readonly verdicts: readonly {
-                readonly check: string;
-                readonly status: string;
-                readonly cause: string;
-                readonly passed: number;
-                readonly failed: number;
-                readonly findings: number;
-                readonly durationMs: number;
-            }[];
+            readonly verdicts: readonly components["schemas"]["CheckVerdict"][];
+        };
+        /** LandingPlan */
+        readonly LandingPlan: {
+            readonly branch: string;
+            readonly how: string;
+            readonly from: string;
+            readonly to: string;
+            readonly tasks: readonly string[];
+            readonly notes: readonly string[];
+            readonly plan: string | null;
+            readonly unfinished: number;
         };
         /** Ledger */
         readonly Ledger: {
@@ -2097,90 +2355,27 @@ export interface components {
             /** @description Ends with … after 300 characters */
             readonly summary: string;
         };
+        /** LineComment */
+        readonly LineComment: {
+            readonly path: string;
+            readonly line: number;
+            /**
+             * @description The version that `line` counts in. Default: after
+             * @enum {string}
+             */
+            readonly side?: "before" | "after";
+            /** @description The text of the line, by which the agent finds it if it has moved */
+            readonly quote?: string;
+            readonly text: string;
+        };
         readonly ListApprovalsResponse: {
-            readonly items: readonly {
-                /** @description `approval/` and the start of `hash`, so the id also names the content */
-                readonly id: string;
-                readonly fleet: string;
-                /** @description Who handles the message once it is approved. Empty for an output */
-                readonly agents: readonly string[];
-                /** @description The text of the policy's `@approval` annotation */
-                readonly reason: string;
-                readonly type: string;
-                /** @description A list leaves out the data of a large message */
-                readonly data?: unknown;
-                readonly messageId: string;
-                readonly correlation: string;
-                readonly hash: string;
-                readonly requestedAt: string;
-            }[];
+            readonly items: readonly components["schemas"]["Approval"][];
             readonly next: string | null;
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
         };
-        readonly ListChangedFilesResponse: {
-            readonly items: readonly {
-                readonly path: string;
-                readonly from: string | null;
-                /** @description added, modified, deleted, renamed or retyped */
-                readonly status: string;
-                readonly modes: readonly string[];
-                readonly binary: boolean;
-                readonly added: number;
-                readonly removed: number;
-            }[];
-            readonly next: string | null;
-            readonly change: string;
-            readonly total: number;
-        };
         readonly ListCodingAgentsResponse: {
-            readonly items: readonly {
-                readonly name: string;
-                readonly description: string;
-                readonly capabilities: readonly string[];
-                /** @description Millionths of a USD; null if unknown */
-                readonly attemptPrice: number | null;
-                readonly reputation: {
-                    readonly score: number;
-                    readonly parts: {
-                        readonly accuracy: number;
-                        readonly contribution: number;
-                        readonly efficiency: number;
-                        readonly trust: number;
-                    };
-                    /** @description Halves every 30 days */
-                    readonly successes: number;
-                    /** @description Halves every 30 days */
-                    readonly failures: number;
-                    readonly capabilities: readonly {
-                        readonly name: string;
-                        /** @description Halves every 30 days */
-                        readonly successes: number;
-                        /** @description Halves every 30 days */
-                        readonly failures: number;
-                    }[];
-                    /** @description Halves every 30 days */
-                    readonly tasks: number;
-                    /** @description Halves every 30 days */
-                    readonly shares: number;
-                    /** @description Millionths of a USD; null if unknown */
-                    readonly meanCost: number | null;
-                    /** @description Millionths of a USD; null if unknown */
-                    readonly costPerLanded: number | null;
-                    readonly attempts: number;
-                    readonly landed: number;
-                    readonly reverted: number;
-                    readonly builtOn: number;
-                    readonly takenOver: number;
-                };
-                readonly reverts: readonly {
-                    readonly run: string;
-                    readonly task: string;
-                    readonly commit: string;
-                }[];
-                readonly otherAttempts: number;
-                readonly resetAt: string | null;
-            }[];
+            readonly items: readonly components["schemas"]["CodingAgent"][];
             readonly unreadable: readonly string[];
         };
         readonly ListContractsResponse: {
@@ -2226,180 +2421,8 @@ export interface components {
             readonly unreadable: readonly string[];
         };
         readonly ListHeldChangesResponse: {
-            readonly items: readonly {
-                readonly run: string;
-                readonly task: string;
-                readonly title: string;
-                readonly agent: string;
-                readonly attempt: number;
-                /** @description The commit that an approval or a rejection must name */
-                readonly change: string;
-                readonly reasons: readonly {
-                    readonly kind: string;
-                    readonly detail: string;
-                }[];
-                readonly filesTotal: number;
-                readonly since: string;
-            }[];
+            readonly items: readonly components["schemas"]["HeldChange"][];
             readonly next: string | null;
-        };
-        readonly ListInboxResponse: {
-            readonly items: readonly ({
-                /** @constant */
-                readonly kind: "unreadable";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    readonly detail: string;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "alert";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    /** @description The host, node or fleet */
-                    readonly subject: string;
-                    /** @description The alert rule, or a kind of `attention` in `skein status` */
-                    readonly rule: string;
-                    /** @enum {string} */
-                    readonly severity: "page" | "ticket";
-                    readonly detail: string;
-                    /** @description What to do: the runbook's section in Markdown, or a short step; may be empty */
-                    readonly advice: string;
-                    /** @description The place of that section in the package */
-                    readonly runbook: string | null;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "halt";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: components["schemas"]["Halt"];
-            } | {
-                /** @constant */
-                readonly kind: "approval";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    /** @description `approval/` and the start of `hash`, so the id also names the content */
-                    readonly id: string;
-                    readonly fleet: string;
-                    /** @description Who handles the message once it is approved. Empty for an output */
-                    readonly agents: readonly string[];
-                    /** @description The text of the policy's `@approval` annotation */
-                    readonly reason: string;
-                    readonly type: string;
-                    /** @description A list leaves out the data of a large message */
-                    readonly data?: unknown;
-                    readonly messageId: string;
-                    readonly correlation: string;
-                    readonly hash: string;
-                    readonly requestedAt: string;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "question";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    readonly run: string;
-                    readonly task: string;
-                    readonly title: string;
-                    readonly agent: string;
-                    readonly question: string;
-                    readonly since: string;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "change";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    readonly run: string;
-                    readonly task: string;
-                    readonly title: string;
-                    readonly agent: string;
-                    readonly attempt: number;
-                    /** @description The commit that an approval or a rejection must name */
-                    readonly change: string;
-                    readonly reasons: readonly {
-                        readonly kind: string;
-                        readonly detail: string;
-                    }[];
-                    readonly filesTotal: number;
-                    readonly since: string;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "dead-letter";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    /** @description A ledger name such as `host/flow/support`, or the number of a run */
-                    readonly host: string;
-                    readonly key: string;
-                    readonly fleet: string | null;
-                    /** @description The id of the input that led to it */
-                    readonly correlation: string | null;
-                    readonly type: string;
-                    readonly source: string;
-                    readonly audience: string;
-                    readonly reason: string;
-                    readonly detail: string;
-                    readonly at: string;
-                    readonly attempts: number;
-                    /** @description A retry continues at the failed step, and repeats nothing that has finished */
-                    readonly resumes: boolean;
-                    /** @description It will be retried when its host is next opened */
-                    readonly retryPending: boolean;
-                };
-            } | {
-                /** @constant */
-                readonly kind: "conflict";
-                /** @description Unique within its kind */
-                readonly id: string;
-                readonly since: string | null;
-                readonly item: {
-                    /** @description The name of the memory's ledger */
-                    readonly memory: string;
-                    readonly id: string;
-                    readonly scope: string;
-                    readonly kind: string;
-                    readonly about: string;
-                    readonly question: string | null;
-                    /** @description Newest first */
-                    readonly sides: readonly {
-                        readonly id: string;
-                        readonly author: string;
-                        readonly text: string;
-                        /** @description 0 to 1000 */
-                        readonly confidence: number;
-                        readonly at: string;
-                        readonly local: boolean;
-                    }[];
-                };
-            })[];
-            readonly next: string | null;
-            /** @description Of all kinds */
-            readonly total: number;
-            readonly counts: {
-                readonly unreadable: number;
-                readonly alert: number;
-                readonly halt: number;
-                readonly approval: number;
-                readonly question: number;
-                readonly change: number;
-                readonly "dead-letter": number;
-                readonly conflict: number;
-            };
         };
         readonly ListLedgersResponse: {
             readonly items: readonly components["schemas"]["Ledger"][];
@@ -2414,25 +2437,7 @@ export interface components {
             readonly next: string | null;
         };
         readonly ListMemoryConflictsResponse: {
-            readonly items: readonly {
-                /** @description The name of the memory's ledger */
-                readonly memory: string;
-                readonly id: string;
-                readonly scope: string;
-                readonly kind: string;
-                readonly about: string;
-                readonly question: string | null;
-                /** @description Newest first */
-                readonly sides: readonly {
-                    readonly id: string;
-                    readonly author: string;
-                    readonly text: string;
-                    /** @description 0 to 1000 */
-                    readonly confidence: number;
-                    readonly at: string;
-                    readonly local: boolean;
-                }[];
-            }[];
+            readonly items: readonly components["schemas"]["MemoryConflict"][];
             readonly next: string | null;
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
@@ -2444,37 +2449,11 @@ export interface components {
             readonly scanned: number;
         };
         readonly ListRunsResponse: {
-            readonly items: readonly {
-                readonly run: string;
-                /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
-                readonly phase: string;
-                readonly reason: string;
-                /** @description Of its first task */
-                readonly title: string;
-                readonly startedAt: string | null;
-                readonly tasks: number;
-                readonly landed: number;
-                readonly held: number;
-                /** @description In millionths of a USD */
-                readonly cost: number | "unknown";
-                /**
-                 * @description Present when the cost is, or includes, an estimate
-                 * @constant
-                 */
-                readonly isEstimate?: true;
-            }[];
+            readonly items: readonly components["schemas"]["RunRow"][];
             readonly next: string | null;
         };
         readonly ListTasksResponse: {
-            readonly items: readonly {
-                readonly id: string;
-                readonly title: string;
-                /** @description As in a run summary, or `cancelled` */
-                readonly state: string;
-                readonly detail: string;
-                readonly needs: readonly string[];
-                readonly attempts: number;
-            }[];
+            readonly items: readonly components["schemas"]["TaskRow"][];
             readonly next: string | null;
             readonly total: number;
         };
@@ -2503,6 +2482,26 @@ export interface components {
             readonly ledger: string | null;
             readonly open: boolean;
             readonly encrypted: boolean;
+        };
+        /** MemoryConflict */
+        readonly MemoryConflict: {
+            /** @description The name of the memory's ledger */
+            readonly memory: string;
+            readonly id: string;
+            readonly scope: string;
+            readonly kind: string;
+            readonly about: string;
+            readonly question: string | null;
+            /** @description Newest first */
+            readonly sides: readonly {
+                readonly id: string;
+                readonly author: string;
+                readonly text: string;
+                /** @description 0 to 1000 */
+                readonly confidence: number;
+                readonly at: string;
+                readonly local: boolean;
+            }[];
         };
         /** MemoryHit */
         readonly MemoryHit: {
@@ -2723,16 +2722,6 @@ export interface components {
         } & {
             readonly [key: string]: unknown;
         };
-        readonly PlanLandingResponse: {
-            readonly branch: string;
-            readonly how: string;
-            readonly from: string;
-            readonly to: string;
-            readonly tasks: readonly string[];
-            readonly notes: readonly string[];
-            readonly plan: string | null;
-            readonly unfinished: number;
-        };
         /** Policy */
         readonly Policy: {
             readonly active: string | null;
@@ -2777,6 +2766,17 @@ export interface components {
             /** @description What to do next; may be empty */
             readonly next: string;
         };
+        /** Question */
+        readonly Question: {
+            /** @description Present for a task of a fleet's coding agent. Then `agent` and `task` name it, and `run` may be on another machine */
+            readonly fleet?: string;
+            readonly run: string;
+            readonly task: string;
+            readonly title: string;
+            readonly agent: string;
+            readonly question: string;
+            readonly since: string;
+        };
         readonly RejectChangeRequest: {
             /** @description The commit that was reviewed. Fails if the task holds another */
             readonly change: string;
@@ -2785,11 +2785,7 @@ export interface components {
         };
         readonly RejectChangeResponse: {
             readonly run: string;
-            readonly task: {
-                readonly id: string;
-                readonly state: string;
-                readonly detail: string;
-            };
+            readonly task: components["schemas"]["TaskState"];
             readonly decision: string;
             readonly next: readonly string[];
         };
@@ -2797,27 +2793,6 @@ export interface components {
             /** @description Refuses the decision unless the message has this hash */
             readonly hash?: string;
             readonly comment: string;
-        };
-        readonly RejectMessageResponse: {
-            readonly id: string;
-            /** @enum {string} */
-            readonly decision: "approve" | "reject";
-            readonly by: string;
-            /** @enum {string} */
-            readonly applied: "now" | "on-next-start";
-        };
-        readonly ReplyToTaskRequest: {
-            readonly text: string;
-            /** @description A reply with the same id is taken only once */
-            readonly id?: string;
-        };
-        readonly ReplyToTaskResponse: {
-            readonly run: string;
-            readonly task: {
-                readonly id: string;
-                readonly state: string;
-                readonly detail: string;
-            };
         };
         readonly ResolveMemoryConflictRequest: {
             /** @description An index into `sides` */
@@ -2862,6 +2837,82 @@ export interface components {
         };
         readonly RetryDeadLettersRequest: {
             readonly letters: readonly components["schemas"]["DeadLetterAddress"][];
+        };
+        /** ReviewReason */
+        readonly ReviewReason: {
+            readonly kind: string;
+            readonly detail: string;
+        };
+        /** Run */
+        readonly Run: {
+            readonly run: string;
+            /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
+            readonly phase: string;
+            readonly reason: string;
+            /** @description Where the run stands, in a sentence */
+            readonly status: string;
+            readonly branch: string;
+            readonly startedAt: string;
+            readonly endedAt: string | null;
+            readonly agents: readonly string[];
+            readonly tasks: number;
+            readonly landed: number;
+            /** @description The number of tasks in each state */
+            readonly states: {
+                readonly [key: string]: number;
+            };
+            /** @description In millionths of a USD */
+            readonly cost: {
+                readonly spent: number;
+                /**
+                 * @description Present when the cost is, or includes, an estimate
+                 * @constant
+                 */
+                readonly isEstimate?: true;
+                readonly unknownAttempts: number;
+                readonly limit: number | null;
+            };
+            readonly tokens: {
+                readonly used: number;
+                readonly limit: number | null;
+            };
+            readonly landedOn: components["schemas"]["RunLanding"] | null;
+            readonly columns: components["schemas"]["BoardCounts"];
+            /** @description The URLs of those that `skein pr` has opened */
+            readonly pullRequests: readonly string[];
+            readonly baseline: readonly components["schemas"]["CheckVerdict"][];
+            readonly alerts: readonly string[];
+            /** @description The commands that continue the run, in order */
+            readonly next: readonly string[];
+        };
+        /**
+         * RunLanding
+         * @description The branch that is checked out, and how many of the landed tasks it has
+         */
+        readonly RunLanding: {
+            readonly branch: string;
+            readonly tasks: number;
+        };
+        /** RunRow */
+        readonly RunRow: {
+            readonly run: string;
+            /** @description baseline, working, draining, stopped, finished, interrupted or unreadable */
+            readonly phase: string;
+            readonly reason: string;
+            /** @description Of its first task */
+            readonly title: string;
+            readonly startedAt: string | null;
+            readonly tasks: number;
+            readonly landed: number;
+            readonly held: number;
+            readonly landedOn: components["schemas"]["RunLanding"] | null;
+            /** @description In millionths of a USD */
+            readonly cost: number | "unknown";
+            /**
+             * @description Present when the cost is, or includes, an estimate
+             * @constant
+             */
+            readonly isEstimate?: true;
         };
         readonly SearchLedgerResponse: {
             readonly items: readonly components["schemas"]["LedgerEntry"][];
@@ -3007,6 +3058,97 @@ export interface components {
             readonly correlation: string;
             readonly data: unknown;
         };
+        /** Task */
+        readonly Task: {
+            readonly id: string;
+            readonly title: string;
+            /** @description As in a run summary, or `cancelled` */
+            readonly state: string;
+            readonly detail: string;
+            readonly needs: readonly string[];
+            readonly attempts: readonly components["schemas"]["TaskAttempt"][];
+            /** @description Whether its run is live */
+            readonly live: boolean;
+            /** @description Whether its run has a reviewer agent */
+            readonly hasReviewer: boolean;
+            readonly text: string;
+            readonly files: readonly string[];
+            readonly needsReview: readonly components["schemas"]["ReviewReason"][];
+            readonly notes: readonly string[];
+            /** @description Of a landed task: whether it is verified, and who approved it */
+            readonly standing: string;
+            readonly fleetTask: components["schemas"]["FleetTaskName"] | null;
+            readonly followUp: string | null;
+            readonly pullRequest: string | null;
+            readonly addedBy: string | null;
+            readonly cancelledBy: string | null;
+            /** @description The questions of its agent and the replies of people, oldest first */
+            readonly messages: readonly {
+                /** @enum {string} */
+                readonly from: "agent" | "person";
+                readonly by: string;
+                readonly text: string;
+                readonly at: string;
+            }[];
+            readonly next: string;
+        };
+        /** TaskAttempt */
+        readonly TaskAttempt: {
+            readonly attempt: number;
+            readonly agent: string;
+            readonly outcome: string;
+            readonly startedAt: string;
+            readonly durationMs: number | null;
+            /** @description In millionths of a USD */
+            readonly cost: number | "unknown";
+            /**
+             * @description Present when the cost is, or includes, an estimate
+             * @constant
+             */
+            readonly isEstimate?: true;
+            readonly change: string | null;
+            readonly filesTotal: number;
+            /** @description The agent's last message */
+            readonly said: string;
+            readonly violations: readonly {
+                readonly rule: string;
+                readonly detail: string;
+            }[];
+            /** @description What the next attempt is told */
+            readonly failure: string;
+            readonly verdicts: readonly components["schemas"]["CheckVerdict"][];
+        };
+        /** TaskContinuation */
+        readonly TaskContinuation: {
+            /** @description The message that continues the task */
+            readonly id: string;
+        };
+        /**
+         * TaskReply
+         * @description Needs `text` or `comments`
+         */
+        readonly TaskReply: {
+            readonly text?: string;
+            readonly comments?: readonly components["schemas"]["LineComment"][];
+            /** @description A reply with the same id is taken only once */
+            readonly id?: string;
+        };
+        /** TaskRow */
+        readonly TaskRow: {
+            readonly id: string;
+            readonly title: string;
+            /** @description As in a run summary, or `cancelled` */
+            readonly state: string;
+            readonly detail: string;
+            readonly needs: readonly string[];
+            readonly attempts: number;
+        };
+        /** TaskState */
+        readonly TaskState: {
+            readonly id: string;
+            readonly state: string;
+            readonly detail: string;
+        };
         /** ThrownError */
         readonly ThrownError: {
             readonly name: string;
@@ -3014,6 +3156,12 @@ export interface components {
             readonly stack?: string;
             /** @description Its cause, with the same fields */
             readonly cause?: unknown;
+        };
+        /** TicketLink */
+        readonly TicketLink: {
+            readonly id: string;
+            /** @description May be empty */
+            readonly url: string;
         };
         /** TimelineCost */
         readonly TimelineCost: {
@@ -3082,6 +3230,22 @@ export interface components {
             /** @description The ids of the first five messages that hold it up */
             readonly behind: readonly string[];
         };
+        /** Transcript */
+        readonly Transcript: {
+            readonly items: readonly components["schemas"]["TranscriptEvent"][];
+            readonly next: string | null;
+            readonly earlier: boolean;
+            readonly note: string | null;
+        };
+        /** TranscriptEvent */
+        readonly TranscriptEvent: {
+            readonly at: string;
+            readonly type: string;
+            readonly text: string;
+            readonly tool?: string;
+            readonly input?: string;
+            readonly ok?: boolean;
+        };
         /** Verification */
         readonly Verification: {
             /** @enum {string} */
@@ -3145,6 +3309,7 @@ export interface operations {
                 readonly cursor?: string;
                 readonly limit?: number;
                 readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "question" | "change" | "dead-letter" | "conflict";
+                readonly without?: "unreadable" | "alert" | "halt" | "approval" | "question" | "change" | "dead-letter" | "conflict";
             };
             readonly header?: never;
             readonly path?: never;
@@ -3158,8 +3323,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ListInboxResponse"];
-                    readonly "text/event-stream": components["schemas"]["ListInboxResponse"];
+                    readonly "application/json": components["schemas"]["Inbox"];
+                    readonly "text/event-stream": components["schemas"]["Inbox"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3208,7 +3373,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetApprovalResponse"];
+                    readonly "application/json": components["schemas"]["Approval"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3235,7 +3400,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ApproveMessageResponse"];
+                    readonly "application/json": components["schemas"]["ApprovalDecision"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -3262,7 +3427,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["RejectMessageResponse"];
+                    readonly "application/json": components["schemas"]["ApprovalDecision"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4794,8 +4959,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetRunResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetRunResponse"];
+                    readonly "application/json": components["schemas"]["Run"];
+                    readonly "text/event-stream": components["schemas"]["Run"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4852,7 +5017,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["AddTaskResponse"];
+                    readonly "application/json": components["schemas"]["EditedTask"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4904,8 +5069,179 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetTaskResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetTaskResponse"];
+                    readonly "application/json": components["schemas"]["Task"];
+                    readonly "text/event-stream": components["schemas"]["Task"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getBoard: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly column?: "queued" | "working" | "needs-you" | "not-done" | "done";
+                readonly run?: string;
+                readonly search?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["Board"];
+                    readonly "text/event-stream": components["schemas"]["Board"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getFleetTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly agent: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["FleetTask"];
+                    readonly "text/event-stream": components["schemas"]["FleetTask"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listFleetTaskFiles: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly heldFirst?: boolean;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly agent: string;
+                readonly task: string;
+                readonly change: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ChangedFiles"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getFleetTaskDiff: {
+        readonly parameters: {
+            readonly query: {
+                readonly path: string;
+                readonly cursor?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly agent: string;
+                readonly task: string;
+                readonly change: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["FileDiff"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly replyToFleetTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly agent: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["TaskReply"];
+            };
+        };
+        readonly responses: {
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TaskContinuation"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly approveFleetTask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly agent: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ApproveFleetTaskRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TaskContinuation"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4934,8 +5270,8 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetTranscriptResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetTranscriptResponse"];
+                    readonly "application/json": components["schemas"]["Transcript"];
+                    readonly "text/event-stream": components["schemas"]["Transcript"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4946,6 +5282,7 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
+                readonly heldFirst?: boolean;
             };
             readonly header?: never;
             readonly path: {
@@ -4963,7 +5300,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ListChangedFilesResponse"];
+                    readonly "application/json": components["schemas"]["ChangedFiles"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4974,6 +5311,7 @@ export interface operations {
             readonly query: {
                 readonly path: string;
                 readonly cursor?: string;
+                readonly whole?: boolean;
             };
             readonly header?: never;
             readonly path: {
@@ -4991,7 +5329,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["GetDiffResponse"];
+                    readonly "application/json": components["schemas"]["FileDiff"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -5063,9 +5401,9 @@ export interface operations {
             };
             readonly cookie?: never;
         };
-        readonly requestBody: {
+        readonly requestBody?: {
             readonly content: {
-                readonly "application/json": components["schemas"]["ReplyToTaskRequest"];
+                readonly "application/json": components["schemas"]["TaskReply"];
             };
         };
         readonly responses: {
@@ -5075,7 +5413,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["ReplyToTaskResponse"];
+                    readonly "application/json": components["schemas"]["EditedTask"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -5099,7 +5437,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["CancelTaskResponse"];
+                    readonly "application/json": components["schemas"]["EditedTask"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -5122,7 +5460,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["PlanLandingResponse"];
+                    readonly "application/json": components["schemas"]["LandingPlan"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -5149,7 +5487,7 @@ export interface operations {
                     readonly [name: string]: unknown;
                 };
                 content: {
-                    readonly "application/json": components["schemas"]["LandRunResponse"];
+                    readonly "application/json": components["schemas"]["LandedRun"];
                 };
             };
             readonly default: components["responses"]["Problem"];

@@ -67,3 +67,4 @@ export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export { remoteUsers, type ServedUsers } from './users/methods.ts';
 export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
+export { type AgentState, listStates } from './inspect/states.ts';

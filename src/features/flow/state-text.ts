@@ -19,7 +19,7 @@ export interface StoredState {
 
 export const NO_STATE: StoredState = { text: null, parts: 0, chars: 0 };
 
-export async function readState(blobs: Blobs, parts: readonly StatePart[], what: string): Promise<StoredState> {
+export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly StatePart[], what: string): Promise<StoredState> {
   if (parts.length === 0) return NO_STATE;
   let [text, chars] = ['', 0];
   for (const part of parts) {

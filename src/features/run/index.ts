@@ -83,7 +83,8 @@ export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } fro
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goal-types.ts';
 export { NO_CHECKS } from './io/checks/detect.ts';
 export { landRun } from './delivery/land-run.ts';
-export { type ChangedFile, changedFiles, filePatch } from './evidence/changed-files.ts';
+export { allPatches, type ChangedFile, changedFiles, type FilePatch, filePatch } from './evidence/changed-files.ts';
+export { Deliveries, type Delivered } from './delivery/deliveries.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, personOf } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';

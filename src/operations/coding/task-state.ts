@@ -5,6 +5,7 @@
 import type { Spend } from '../../features/flow/index.ts';
 import { type RunView, spentBy } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
+import type { StoredChange } from './stored-change.ts';
 
 export interface Remark {
   /** Of a reply: the message that brought it. */
@@ -41,6 +42,15 @@ export interface TaskState {
   readonly mergesInto?: string | undefined;
   /** The run has stopped because a budget's window had too little left. */
   readonly awaitsBudget?: boolean;
+  /** The latest call that started an agent or reached a new verdict. A person's reply repeats its terms, for the same end user. */
+  readonly call?: {
+    readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch'>;
+    readonly user?: string;
+    readonly correlation: string;
+    readonly at: number;
+  };
+  /** Stored with the verdict, and dropped when work continues. */
+  readonly change?: StoredChange | undefined;
   /** Null while the task is being worked on. */
   readonly verdict: CodingVerdict | null;
 }
@@ -88,13 +98,14 @@ export function remarksOf({ tasks }: RunView): Remark[] {
 
 /** The state with which a task starts a new run. What the last one's agent had used by then is counted. */
 export function withNewRun(state: TaskState, runId: string): TaskState {
-  const { counted, earlier, recent, conversation, pushed, hasPushes } =
+  const { counted, earlier, recent, conversation, pushed, hasPushes, call } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
   return {
     ...newState(conversation),
     runId,
     counted,
     earlier: [...earlier, ...recent],
+    ...(call && { call }),
     ...(pushed && { pushed }),
     ...(hasPushes && { hasPushes }),
   };

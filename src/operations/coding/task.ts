@@ -16,6 +16,7 @@ import { callHost } from '../../runtime/embedded/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
 import type { CodingRequest, CodingVerdict } from './contract.ts';
 import { fleetMemory } from './memory.ts';
+import { readChange } from './stored-change.ts';
 import {
   costSoFar,
   newState,
@@ -272,7 +273,7 @@ export class CodingTask {
     const request = { ...(await this.#place.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
     const prepared = orFail(await this.#runs.prepare(request));
     const foreign = from !== null && from !== fresh.pushed?.commit ? { hasPushes: true as const } : {};
-    await this.#save({ ...fresh, ...foreign, earlier, isContinued: from !== null }, notes);
+    await this.#save({ ...fresh, ...foreign, earlier, call: this.#call(), isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
       await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId!, ...this.#cluster } }),
@@ -301,7 +302,7 @@ export class CodingTask {
     const [{ approval }, { id: message }] = [this.#state, this.#ctx.message];
     // The same change may be held again for new reasons, which this approval does not cover.
     if (approval?.message === message && approval.step !== task.step) return false;
-    await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null });
+    await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null, change: undefined });
     noteCall(this.#place.places, run, message);
     const kill = (): unknown => callHost(this.#place.places.hostFile(run), { verb: 'kill' }, KILL_MS);
     orRetry(await this.#stoppable(kill, this.#runs.review(run, { task: task.spec.id, decision: 'approve', ...approve })));
@@ -314,7 +315,7 @@ export class CodingTask {
     let recording = Promise.resolve();
     const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
     record(async () => {
-      await this.#save({ ...this.#state, verdict: null, awaitsBudget: false }, [
+      await this.#save({ ...this.#state, call: this.#call(), verdict: null, change: undefined, awaitsBudget: false }, [
         { note: `working in run ${live.run} of ${this.#runs.repository}` },
       ]);
       noteCall(this.#place.places, live.run, this.#ctx.message.id);
@@ -380,10 +381,24 @@ export class CodingTask {
     if (before?.version === version && before.commit === commit) return verdict;
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${dollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
-    await this.#save({ ...this.#state, verdict, mergesInto: undefined }, [
+    const change = await readChange(this.#runs.repository, view);
+    await this.#save({ ...this.#state, call: this.#call(), verdict, change, mergesInto: undefined }, [
       { note, run, verdict: verdict.state, commit, cost, root },
     ]);
     return verdict;
+  }
+
+  #call(): NonNullable<TaskState['call']> {
+    const { task, title, text, attributes, branch } = { ...this.#state.call?.terms, ...this.#request };
+    const { correlation, user = this.#state.call?.user } = this.#ctx.message;
+    const terms = {
+      task,
+      ...(title && { title }),
+      ...(text && { text }),
+      ...(attributes && { attributes }),
+      ...(branch && { branch }),
+    };
+    return { terms, ...(user && { user }), correlation, at: Date.now() };
   }
 
   /** The run refuses some requests for good. A halt, a daily budget, a full disk and another process pass. */

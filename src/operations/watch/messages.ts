@@ -32,6 +32,9 @@ export const Work: Contract<{ ticket: string; key: string; request: CodingReques
   BY_TICKET,
 );
 
+/** The `key` of a `Work` that a person has sent from the console. */
+export const FROM_PERSON = 'person';
+
 /** How the `Work` with this key has ended. */
 export const Worked: Contract<{ ticket: string; key: string; verdict?: CodingVerdict; error?: string }> = defineContract(
   'watch.event.worked.v1',

@@ -39,6 +39,7 @@ export interface Observation {
   /** Null if someone else wrote or edited it. */
   readonly description: Description | null;
   readonly reference: string;
+  readonly url?: string;
   readonly blockers: readonly string[];
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
   /** From the ticket and the pull request, oldest first. */
@@ -77,6 +78,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     stranger: isLabelled && !isNamed(ticket.labelledBy) ? ticket.labelledBy : null,
     description: ticket !== null && isTrusted(ticket) ? { title: ticket.title, text: ticket.text, by: ticket.authors[0]! } : null,
     reference: ticket?.reference ?? '',
+    url: ticket?.url ?? '',
     blockers: ticket?.blockers ?? [],
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
     remarks: all.flatMap((one) => {

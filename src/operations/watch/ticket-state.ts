@@ -49,6 +49,14 @@ export interface TicketState {
   readonly mergeRefusals: number;
   /** Identifies the status that the ticket shows. */
   readonly shown: string;
+  /** That status, for the board of tasks. */
+  readonly card?: {
+    readonly title: string;
+    readonly url: string;
+    readonly state: string;
+    readonly summary: string;
+    readonly at: number;
+  };
   /** Since when it is closed or unlabelled, and when its pull request was seen merged. */
   readonly stoppedAt: number | null;
   readonly mergedAt: number | null;

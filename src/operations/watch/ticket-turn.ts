@@ -26,6 +26,7 @@ export class TicketTurn {
   readonly #ctx: AgentContext<TicketState>;
   readonly #id: string;
   #state: TicketState;
+  #about = { title: '', url: '' };
 
   constructor(service: Service, ctx: AgentContext<TicketState>, id: string) {
     [this.#service, this.#ctx, this.#id, this.#state] = [service, ctx, id, ctx.state];
@@ -34,6 +35,7 @@ export class TicketTurn {
   /** Returns the state to store, or null once nothing is left of the ticket. */
   async run(): Promise<TicketState | null> {
     let seen = await this.#observe();
+    this.#about = { title: seen.description?.title ?? this.#state.task?.title ?? '', url: seen.url ?? '' };
     if (this.#state.mergedAt !== null) {
       if (!seen.isActive) return null;
       if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS) return this.#state;
@@ -190,7 +192,7 @@ export class TicketTurn {
     // A question that is asked again after a reply is a new one.
     const key = `${status.state}-${shortHash([comment, words.detail, words.next === '' ? 0 : state.handled.remarks?.length])}`;
     if (key === state.shown) return;
-    this.#change({ shown: key });
+    this.#change({ shown: key, card: { ...this.#about, state: status.state, summary: words.summary, at: this.#ctx.now } });
     const writes = status.state === 'ignored' ? [] : [{ key: 'status', markdown: comment }];
     if (words.next !== '') writes.push({ key, markdown: text.requestComment(words) });
     let { detail } = words;

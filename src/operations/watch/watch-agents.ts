@@ -4,7 +4,7 @@ import type { Contract } from '../../core/protocol/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
 import { agent } from '../../features/flow/open.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
-import { Changed, PATIENT, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
+import { Changed, FROM_PERSON, PATIENT, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
 import { branchOf, taskKey } from './observation.ts';
 import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
 import type { Service } from './ticket-turn.ts';
@@ -46,6 +46,10 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
           ? { ...ctx.state, round: null, isInterrupted: true, failure: error }
           : withVerdict(ctx.state, round, verdict),
       );
+      ctx.emit(Changed, { ticket: message.ticket });
+    } else if (message.key === FROM_PERSON && round === null && ctx.state.task !== null) {
+      // The next round fetches the new verdict. One that is already queued does so too.
+      ctx.setState({ ...ctx.state, isInterrupted: true, failure: message.error ?? null });
       ctx.emit(Changed, { ticket: message.ticket });
     }
   });

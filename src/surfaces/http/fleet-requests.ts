@@ -63,7 +63,7 @@ export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAM
   throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);
 }
 
-export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority'> {
+export interface Sending extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user'> {
   readonly at?: number | undefined;
   readonly contract: string;
   readonly data: unknown;

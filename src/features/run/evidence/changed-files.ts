@@ -43,18 +43,38 @@ export async function changedFiles(repository: string, commit: string): Promise<
   return { ok: true, value };
 }
 
-/** The unified diff of one file, or why it cannot be given. */
+/** A unified diff, or why it cannot be given. */
+export type FilePatch = { readonly patch: string } | { readonly omitted: string };
+
+/** With `isWhole`, every unchanged line is context. */
 export async function filePatch(
   repository: string,
   commit: string,
   { path, from, status }: ChangedFile,
-): Promise<{ readonly patch: string } | { readonly omitted: string }> {
+  isWhole = false,
+): Promise<FilePatch> {
   // A path also matches the files of a directory that replaced it. Those have another status.
   const [letter] = Object.entries(STATUSES).find(([, name]) => name === status)!;
   const paths = from === null ? [path] : [from, path];
-  const { code, out, outputLimit } = await diffTree(repository, ['-p', `--diff-filter=${letter}`, commit, '--', ...paths]);
+  const { code, out, outputLimit } = await diffTree(repository, [
+    isWhole ? `-U${OUTPUT_BYTES_MAX}` : '-p',
+    `--diff-filter=${letter}`,
+    commit,
+    '--',
+    ...paths,
+  ]);
   if (outputLimit) return { omitted: `the diff of this file is larger than ${OUTPUT_BYTES_MAX / 2 ** 20} MiB` };
   return code === 0 && out !== '' ? { patch: out } : { omitted: 'git gave no diff for this path' };
+}
+
+/** The patches of all `changedFiles`, in their order and from one call of git. Null if they are too large together. */
+export async function allPatches(repository: string, commit: string, files: readonly ChangedFile[]): Promise<string[] | null> {
+  const { code, out, outputLimit } = await diffTree(repository, ['-p', commit]);
+  if (outputLimit || code !== 0) return null;
+  const sections = out.split(/(?<=\n)(?=diff --git )/);
+  let at = 0;
+  const patches = files.map(({ status }) => sections.slice(at, (at += status === 'retyped' ? 2 : 1)).join(''));
+  return at === sections.length ? patches : null;
 }
 
 async function diffTree(top: string, args: readonly string[]): Promise<GitResult> {

@@ -12,18 +12,21 @@ import { type Route, route } from '../route.ts';
 import { signed } from './halts-key.ts';
 import { Reading, Source, Unreadable } from './inbox-sources.ts';
 
-export const Approval = Type.Object({
-  id: Type.String({ description: '`approval/` and the start of `hash`, so the id also names the content' }),
-  fleet: Type.String(),
-  agents: Type.Array(Type.String(), { description: 'Who handles the message once it is approved. Empty for an output' }),
-  reason: Type.String({ description: "The text of the policy's `@approval` annotation" }),
-  type: Type.String(),
-  data: Type.Optional(Type.Unknown({ description: 'A list leaves out the data of a large message' })),
-  messageId: Type.String(),
-  correlation: Type.String(),
-  hash: Type.String(),
-  requestedAt: Type.String(),
-});
+export const Approval = Type.Object(
+  {
+    id: Type.String({ description: '`approval/` and the start of `hash`, so the id also names the content' }),
+    fleet: Type.String(),
+    agents: Type.Array(Type.String(), { description: 'Who handles the message once it is approved. Empty for an output' }),
+    reason: Type.String({ description: "The text of the policy's `@approval` annotation" }),
+    type: Type.String(),
+    data: Type.Optional(Type.Unknown({ description: 'A list leaves out the data of a large message' })),
+    messageId: Type.String(),
+    correlation: Type.String(),
+    hash: Type.String(),
+    requestedAt: Type.String(),
+  },
+  { title: 'Approval' },
+);
 export type Approval = Static<typeof Approval>;
 
 interface Waiting {
@@ -41,12 +44,15 @@ export const APPROVALS = new Source<Approval>('the approvals', 1000, async (cont
 const params = Type.Object({ approval: Type.String({ description: 'The id, with or without `approval/`' }) });
 const hash = Type.Optional(Type.String({ description: 'Refuses the decision unless the message has this hash' }));
 const comment = Type.String({ maxLength: COMMENT_CHARS_MAX });
-const Decided = Type.Object({
-  id: Type.String(),
-  decision: Type.Enum(['approve', 'reject']),
-  by: Type.String(),
-  applied: Type.Enum(['now', 'on-next-start']),
-});
+const Decided = Type.Object(
+  {
+    id: Type.String(),
+    decision: Type.Enum(['approve', 'reject']),
+    by: Type.String(),
+    applied: Type.Enum(['now', 'on-next-start']),
+  },
+  { title: 'ApprovalDecision' },
+);
 
 export const APPROVAL_ROUTES: readonly Route[] = [
   route({

@@ -10,31 +10,34 @@ const Share = Type.Number({ minimum: 0, maximum: 1 });
 const Decayed = Type.Number({ description: 'Halves every 30 days' });
 const Money = Type.Union([Count, Type.Null()], { description: 'Millionths of a USD; null if unknown' });
 
-const CodingAgent = Type.Object({
-  name: Text,
-  description: Text,
-  capabilities: Type.Array(Text),
-  attemptPrice: Money,
-  reputation: Type.Object({
-    score: Share,
-    parts: Type.Object({ accuracy: Share, contribution: Share, efficiency: Share, trust: Share }),
-    successes: Decayed,
-    failures: Decayed,
-    capabilities: Type.Array(Type.Object({ name: Text, successes: Decayed, failures: Decayed })),
-    tasks: Decayed,
-    shares: Decayed,
-    meanCost: Money,
-    costPerLanded: Money,
-    attempts: Count,
-    landed: Count,
-    reverted: Count,
-    builtOn: Count,
-    takenOver: Count,
-  }),
-  reverts: Type.Array(Type.Object({ run: Text, task: Text, commit: Text })),
-  otherAttempts: Count,
-  resetAt: Type.Union([Text, Type.Null()]),
-});
+const CodingAgent = Type.Object(
+  {
+    name: Text,
+    description: Text,
+    capabilities: Type.Array(Text),
+    attemptPrice: Money,
+    reputation: Type.Object({
+      score: Share,
+      parts: Type.Object({ accuracy: Share, contribution: Share, efficiency: Share, trust: Share }),
+      successes: Decayed,
+      failures: Decayed,
+      capabilities: Type.Array(Type.Object({ name: Text, successes: Decayed, failures: Decayed })),
+      tasks: Decayed,
+      shares: Decayed,
+      meanCost: Money,
+      costPerLanded: Money,
+      attempts: Count,
+      landed: Count,
+      reverted: Count,
+      builtOn: Count,
+      takenOver: Count,
+    }),
+    reverts: Type.Array(Type.Object({ run: Text, task: Text, commit: Text })),
+    otherAttempts: Count,
+    resetAt: Type.Union([Text, Type.Null()]),
+  },
+  { title: 'CodingAgent' },
+);
 
 export const CODING_AGENT_ROUTES: readonly Route[] = [
   route({

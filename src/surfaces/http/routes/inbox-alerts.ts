@@ -6,14 +6,17 @@ import { ALERT_RULES, RUNBOOK } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { Source } from './inbox-sources.ts';
 
-export const Alert = Type.Object({
-  subject: Type.String({ description: 'The host, node or fleet' }),
-  rule: Type.String({ description: 'The alert rule, or a kind of `attention` in `skein status`' }),
-  severity: Type.Enum(['page', 'ticket']),
-  detail: Type.String(),
-  advice: Type.String({ description: "What to do: the runbook's section in Markdown, or a short step; may be empty" }),
-  runbook: Type.Union([Type.String(), Type.Null()], { description: 'The place of that section in the package' }),
-});
+export const Alert = Type.Object(
+  {
+    subject: Type.String({ description: 'The host, node or fleet' }),
+    rule: Type.String({ description: 'The alert rule, or a kind of `attention` in `skein status`' }),
+    severity: Type.Enum(['page', 'ticket']),
+    detail: Type.String(),
+    advice: Type.String({ description: "What to do: the runbook's section in Markdown, or a short step; may be empty" }),
+    runbook: Type.Union([Type.String(), Type.Null()], { description: 'The place of that section in the package' }),
+  },
+  { title: 'Alert' },
+);
 export type Alert = Static<typeof Alert>;
 
 /** The rules are evaluated every ten seconds, so asking more often than this gains little. */

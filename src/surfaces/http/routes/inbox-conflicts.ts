@@ -16,25 +16,28 @@ const Text = Type.String();
 const MemoryName = Type.String({ description: "The name of the memory's ledger" });
 const closed = { additionalProperties: false };
 
-export const Conflict = Type.Object({
-  memory: MemoryName,
-  id: Text,
-  scope: Text,
-  kind: Text,
-  about: Text,
-  question: Type.Union([Text, Type.Null()]),
-  sides: Type.Array(
-    Type.Object({
-      id: Text,
-      author: Text,
-      text: Text,
-      confidence: Type.Integer({ description: '0 to 1000' }),
-      at: Text,
-      local: Type.Boolean(),
-    }),
-    { description: 'Newest first' },
-  ),
-});
+export const Conflict = Type.Object(
+  {
+    memory: MemoryName,
+    id: Text,
+    scope: Text,
+    kind: Text,
+    about: Text,
+    question: Type.Union([Text, Type.Null()]),
+    sides: Type.Array(
+      Type.Object({
+        id: Text,
+        author: Text,
+        text: Text,
+        confidence: Type.Integer({ description: '0 to 1000' }),
+        at: Text,
+        local: Type.Boolean(),
+      }),
+      { description: 'Newest first' },
+    ),
+  },
+  { title: 'MemoryConflict' },
+);
 export type Conflict = Static<typeof Conflict>;
 
 export const CONFLICTS = new Source<Conflict>('the memory conflicts', 1000, async (context, reading) => {

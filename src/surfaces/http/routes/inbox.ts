@@ -1,19 +1,19 @@
 /** One list of everything that needs a person, most urgent first. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Approval, APPROVAL_ROUTES, APPROVALS } from './approvals.ts';
 import { DEAD_LETTER_ROUTES, DEAD_LETTERS, LetterSummary } from './dead-letters.ts';
+import { readAllTasks } from './fleet-tasks-data.ts';
 import { Halt, HALTS } from './halts-state.ts';
 import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { Source } from './inbox-sources.ts';
-import { readerOf } from './runs-data.ts';
-import { HeldChange, heldChanges } from './runs-held.ts';
-import { Question } from './runs-schemas.ts';
+import { HeldChange, Question } from './runs-schemas.ts';
 
 /** By urgency, except that an alert of the severity `ticket` comes last. */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
@@ -23,30 +23,39 @@ function itemOf<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, it
   return Type.Object({ kind: Type.Literal(kind), id: Type.String({ description: 'Unique within its kind' }), since, item });
 }
 
-const InboxItem = Type.Union([
-  itemOf('unreadable', Type.Object({ detail: Type.String() })),
-  itemOf('alert', Alert),
-  itemOf('halt', Halt),
-  itemOf('approval', Approval),
-  itemOf('question', Question),
-  itemOf('change', HeldChange),
-  itemOf('dead-letter', LetterSummary),
-  itemOf('conflict', Conflict),
-]);
+const InboxItem = Type.Union(
+  [
+    itemOf('unreadable', Type.Object({ detail: Type.String() })),
+    itemOf('alert', Alert),
+    itemOf('halt', Halt),
+    itemOf('approval', Approval),
+    itemOf('question', Question),
+    itemOf('change', HeldChange),
+    itemOf('dead-letter', LetterSummary),
+    itemOf('conflict', Conflict),
+  ],
+  { title: 'InboxItem' },
+);
 type InboxItem = Static<typeof InboxItem>;
 
-const CHANGES = new Source<HeldChange>('the runs', 1000, async (context, reading) => {
-  await reading.add('the runs', () => heldChanges(context));
-  const reader = await readerOf(context);
-  for (const { row } of reader === null ? [] : await reader.digests(await reader.numbers()))
-    if (row.phase === 'unreadable') reading.unreadable.push(`run ${row.run} could not be read: ${row.reason}`);
+const TASKS = new Source<InboxItem>('the runs', 500, async (context, reading) => {
+  const { runs, ofFleets, unreadable } = await readAllTasks(context);
+  reading.unreadable.push(...unreadable);
+  const [questions, changes] = [runs.flatMap((run) => run.questions), runs.flatMap((run) => run.held)];
+  for (const { fleet, agent, work, ticket } of ofFleets) {
+    if (work === null || ticket?.isOpen === false) continue;
+    const about = { fleet, agent, run: work.run, task: work.task, title: work.title, since: iso(work.at) };
+    if (work.state === 'needs-input') questions.push({ ...about, question: work.message });
+    if (work.state === 'held' && work.change !== null) {
+      const { commit, reasons, ...rest } = work.change;
+      changes.push({ ...about, ...rest, change: commit, reasons: [...reasons] });
+    }
+  }
+  const idOf = ({ fleet, agent, run, task }: Question | HeldChange): string =>
+    `${fleet === undefined ? run : `${fleet}/${agent}`} ${task}`;
+  for (const item of questions) reading.items.push({ kind: 'question', id: idOf(item), since: item.since, item });
+  for (const item of changes) reading.items.push({ kind: 'change', id: idOf(item), since: item.since, item });
 });
-
-/** What cannot be read is reported with the held changes. */
-async function readQuestions(context: ApiContext): Promise<Question[]> {
-  const reader = await readerOf(context);
-  return reader === null ? [] : (await reader.digests(await reader.numbers())).flatMap(({ questions }) => questions);
-}
 
 export const INBOX_ROUTES: readonly Route[] = [
   route({
@@ -59,17 +68,21 @@ export const INBOX_ROUTES: readonly Route[] = [
     query: Type.Object({
       ...PAGE,
       kind: Type.Optional(Type.Enum([...KINDS], { description: 'Unreadable sources are always listed' })),
+      without: Type.Optional(Type.Enum([...KINDS], { description: 'A kind that is counted, but not listed' })),
     }),
-    response: Type.Object({
-      ...Page(InboxItem).properties,
-      total: Type.Integer({ description: 'Of all kinds' }),
-      counts: Type.Object(Object.fromEntries(KINDS.map((kind) => [kind, Type.Integer()]))),
-    }),
+    response: Type.Object(
+      {
+        ...Page(InboxItem).properties,
+        total: Type.Integer({ description: 'Of all kinds' }),
+        counts: Type.Object(Object.fromEntries(KINDS.map((kind) => [kind, Type.Integer()]))),
+      },
+      { title: 'Inbox' },
+    ),
     async handle({ context, query }) {
       const all = await readInbox(context);
       const counts: Record<string, number> = Object.fromEntries(KINDS.map((kind) => [kind, 0]));
       for (const { kind } of all) counts[kind]! += 1;
-      const chosen = all.filter(({ kind }) => kind === 'unreadable' || kind === (query.kind ?? kind));
+      const chosen = all.filter(({ kind }) => kind === 'unreadable' || (kind === (query.kind ?? kind) && kind !== query.without));
       return { ...paginate(chosen, query, (one) => [rankOf(one), one.since ?? '', one.id]), total: all.length, counts };
     },
   }),
@@ -88,12 +101,11 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
     ALERTS.read(context),
     HALTS.read(context),
     APPROVALS.read(context),
-    CHANGES.read(context),
+    TASKS.read(context),
     DEAD_LETTERS.read(context),
     CONFLICTS.read(context),
   ]);
-  const [alerts, halts, approvals, changes, letters, conflicts] = readings;
-  const questions = await readQuestions(context).catch(() => []);
+  const [alerts, halts, approvals, tasks, letters, conflicts] = readings;
   const unreadable = new Set(readings.flatMap((one) => one.unreadable));
   return [
     ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
@@ -105,8 +117,7 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
       item,
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
-    ...questions.map((item): InboxItem => ({ kind: 'question', id: `${item.run} ${item.task}`, since: item.since, item })),
-    ...changes.items.map((item): InboxItem => ({ kind: 'change', id: `${item.run} ${item.task}`, since: item.since, item })),
+    ...tasks.items,
     ...letters.items.map((item): InboxItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({
       kind: 'conflict',

@@ -8,15 +8,16 @@ import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
-import { findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';
+import { formatReply, Reply } from './review-replies.ts';
+import { deliveriesOf, findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';
 import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
 
 const POLL_MS = 100;
 const closed = { additionalProperties: false } as const;
-const TaskState = Type.Object({ id: Text, state: Text, detail: Text });
-const Edited = Type.Object({ run: Text, task: TaskState });
+const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 'TaskState' });
+const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
 const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
-const Landed = Type.Object({ ...LANDING, verdicts: Verdicts });
+const Landed = Type.Object({ ...LANDING, verdicts: Verdicts }, { title: 'LandedRun' });
 
 function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
   return route({
@@ -84,18 +85,13 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     id: 'replyToTask',
     method: 'POST',
     path: '/runs/:run/tasks/:task/reply',
-    summary: "Send a message to a task's agent. A run that has ended continues under its own limits",
+    summary: "Send a message and line comments to a task's agent. A run that has ended continues under its own limits",
     role: 'operator',
     params: Type.Object(OF_TASK),
-    body: Type.Object(
-      {
-        text: Type.String({ pattern: '\\S', maxLength: 8000 }),
-        id: Type.Optional(Type.String({ pattern: '^[!-~]{1,100}$', description: 'A reply with the same id is taken only once' })),
-      },
-      closed,
-    ),
+    body: Reply,
     response: Edited,
-    async handle({ context, person, params, body: { text, id = randomUUID() }, signal }) {
+    async handle({ context, person, params, body, signal }) {
+      const [text, id] = [formatReply(body), body.id ?? randomUUID()];
       const { run, task } = params;
       await findTask(context, params);
       // If it has to resume the run, the command lasts as long as the run does.
@@ -129,11 +125,14 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     summary: 'Show what landing the run would do to the branch that is checked out',
     role: 'viewer',
     params: Type.Object(OF_RUN),
-    response: Type.Object({
-      ...LANDING,
-      plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
-      unfinished: Count,
-    }),
+    response: Type.Object(
+      {
+        ...LANDING,
+        plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
+        unfinished: Count,
+      },
+      { title: 'LandingPlan' },
+    ),
     async handle({ context, params: { run } }) {
       const { fleet, view } = await findRun(context, run);
       const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, [], { dryRun: true }));
@@ -153,6 +152,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, person, params: { run }, body }) {
       await findRun(context, run);
       const landed = await context.command<Static<typeof Landed>>(person, ['land', `--plan=${body.plan}`, run]);
+      (await deliveriesOf(context)).refresh();
       const { branch, how, from, to, tasks, notes, verdicts } = landed;
       return { branch, how, from, to, tasks, notes, verdicts };
     },

@@ -7,33 +7,26 @@ import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
-import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../pagination.ts';
+import { decodeCursor, encodeCursor, Page, PAGE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
+import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
 import { findTask, OF_TASK } from './runs-data.ts';
-import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+import { Count, orNull, Text } from './runs-schemas.ts';
 
 const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
 const Params = Type.Object({ ...OF_TASK, attempt: Count });
 const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
-const Event = Type.Object({
-  at: Text,
-  type: Text,
-  text: Text,
-  tool: Type.Optional(Text),
-  input: Type.Optional(Text),
-  ok: Type.Optional(Type.Boolean()),
-});
-const File = Type.Object({
-  path: Text,
-  from: orNull(Text),
-  status: Type.String({ description: 'added, modified, deleted, renamed or retyped' }),
-  modes: Texts,
-  binary: Type.Boolean(),
-  added: Count,
-  removed: Count,
-});
-const Side = orNull(Type.Object({ number: Count, parts: Type.Array(Type.Object({ text: Text, differs: Type.Boolean() })) }));
-const Hunk = Type.Object({ head: Text, rows: Type.Array(Type.Object({ before: Side, after: Side, same: Type.Boolean() })) });
+const Event = Type.Object(
+  {
+    at: Text,
+    type: Text,
+    text: Text,
+    tool: Type.Optional(Text),
+    input: Type.Optional(Text),
+    ok: Type.Optional(Type.Boolean()),
+  },
+  { title: 'TranscriptEvent' },
+);
 
 export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
@@ -48,7 +41,7 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       tail: Type.Optional(Type.Boolean({ description: 'Without a cursor: the last page instead of the first' })),
       reviewer: Type.Optional(Type.Boolean()),
     }),
-    response: Type.Object({ ...Page(Event).properties, earlier: Type.Boolean(), note: orNull(Text) }),
+    response: Type.Object({ ...Page(Event).properties, earlier: Type.Boolean(), note: orNull(Text) }, { title: 'Transcript' }),
     live: 500,
     async handle({ context, params, query }) {
       const { fleet, view, live, task, attempt } = await findAttempt(context, params);
@@ -76,12 +69,11 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     summary: 'List the files that an attempt changed',
     role: 'viewer',
     params: Params,
-    query: Type.Object(PAGE),
-    response: Type.Object({ ...Page(File).properties, change: Text, total: Count }),
+    query: FilesQuery,
+    response: Files,
     async handle({ context, params, query }) {
-      const { change, files } = await findChange(context, params);
-      const { items, next } = paginate([...files.entries()], query, ([at]) => [at]);
-      return { items: items.map(([, file]) => file), next, change, total: files.length };
+      const { change, files, reasons } = await findChange(context, params);
+      return pageOfFiles(change, files, reasons, query);
     },
   }),
   route({
@@ -91,20 +83,13 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     summary: 'Get the side-by-side diff of one changed file',
     role: 'viewer',
     params: Params,
-    query: Type.Object({ path: Text, cursor: PAGE.cursor }),
-    response: Type.Object({
-      ...Page(Hunk).properties,
-      omitted: orNull(Type.String({ description: 'Why the diff is not given' })),
-    }),
+    query: Type.Object({ ...DIFF_QUERY, whole: Type.Optional(Type.Boolean({ description: 'With all unchanged lines' })) }),
+    response: Diff,
     async handle({ context, params, query }) {
       const { repository, change, files } = await findChange(context, params);
       const file = files.find(({ path }) => path === query.path);
       if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
-      const found = file.binary ? { omitted: 'this is a binary file' } : await filePatch(repository, change, file);
-      if ('omitted' in found) return { items: [], next: null, omitted: found.omitted };
-      const { diffPage } = await import('../../report/diff-page.ts');
-      const { hunks, next } = diffPage(found.patch, decodeCursor(query.cursor, Offset) ?? 0);
-      return { items: hunks, next: next === null ? null : encodeCursor(next), omitted: null };
+      return pageOfDiff(file, () => filePatch(repository, change, file, query.whole), query.cursor);
     },
   }),
 ];
@@ -124,14 +109,14 @@ async function findAttempt(context: ApiContext, which: Which) {
 
 /** Only a change that an attempt's record names can be read. One that contains a secret is named by none. */
 async function findChange(context: ApiContext, which: Which) {
-  const { fleet, attempt } = await findAttempt(context, which);
+  const { fleet, task, attempt } = await findAttempt(context, which);
   const [{ repository }, { change }] = [fleet, attempt];
   if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
   // A page asks for many files of one change.
   const last = await context.shared('changed files', () => ({ change: '', files: [] as ChangedFile[] }));
   const files = last.change === change ? last.files : unwrap(await changedFiles(repository, change));
   Object.assign(last, { change, files });
-  return { repository, change, files };
+  return { repository, change, files, reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [] };
 }
 
 function eventOf({ task: _task, ...event }: TranscriptEvent) {

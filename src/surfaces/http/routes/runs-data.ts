@@ -2,6 +2,9 @@
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
+import { readCaller } from '../../../features/run/caller.ts';
+import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
+import { placesOf } from '../../../runtime/embedded/places.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -13,8 +16,14 @@ import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
 export const OF_RUN = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
 export const OF_TASK = { ...OF_RUN, task: Type.String() };
 
-interface Digest {
-  readonly row: Static<typeof RunRow>;
+export interface Digest {
+  readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
+  /** If it is the run of a fleet's task: the id by which the fleet knows it. */
+  readonly runId?: string | undefined;
+  readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent', string> & {
+    readonly follows: string | undefined;
+    readonly at: number;
+  })[];
   readonly held: readonly HeldChange[];
   readonly questions: readonly Question[];
 }
@@ -22,7 +31,23 @@ interface Digest {
 /** Null outside a git repository. */
 export async function readerOf(context: ApiContext): Promise<RunReader<Digest> | null> {
   const fleet = await context.repository();
-  return fleet && context.shared('runs', () => new RunReader(fleet.repository, digestOf));
+  if (fleet === null) return null;
+  const digest = (run: string, found: Outcome<RunSnapshot>): Digest => ({
+    ...digestOf(run, found),
+    runId: found.ok ? readCaller(placesOf(fleet.repository), run)?.id : undefined,
+  });
+  return context.shared('runs', () => new RunReader(fleet.repository, digest));
+}
+
+/** Newest first; none outside a git repository. */
+export async function allDigests(context: ApiContext): Promise<Digest[]> {
+  const reader = await readerOf(context);
+  return reader === null ? [] : reader.digests(await reader.numbers());
+}
+
+/** Only in a git repository. */
+export function deliveriesOf(context: ApiContext): Promise<Deliveries> {
+  return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
 }
 
 export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
@@ -54,7 +79,7 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
   if (!found.ok) {
     const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
-    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [], questions: [] };
+    return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [], questions: [], tasks: [] };
   }
   const { run: record, tasks } = found.value.view;
   const held = tasks
@@ -82,5 +107,12 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
     ...estimateIn(Object.values(record.used ?? {})),
   };
-  return { row, held, questions };
+  const rows = tasks.map((task) => {
+    const { spec, state, attempts, follows, messages, needsReview = [] } = task;
+    const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
+    const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
+    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : task.detail;
+    return { id: spec.id, title: spec.title, state: stateOf(task), detail, agent, follows, at: endedAt ?? startedAt };
+  });
+  return { row, held, questions, tasks: rows };
 }

@@ -8,105 +8,167 @@ export const Count = Type.Integer({ minimum: 0 });
 export const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 const IsEstimate = Type.Optional(Type.Literal(true, { description: 'Present when the cost is, or includes, an estimate' }));
 const Cost = Type.Union([Count, Type.Literal('unknown')], { description: 'In millionths of a USD' });
-const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }));
+export const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }, { title: 'ReviewReason' }));
+export const Ticket = Type.Object({ id: Text, url: Type.String({ description: 'May be empty' }) }, { title: 'TicketLink' });
+export const FleetTaskName = Type.Object({ fleet: Text, agent: Text, task: Text }, { title: 'FleetTaskName' });
+const InFleet = Type.Optional(
+  Type.String({
+    description:
+      "Present for a task of a fleet's coding agent. Then `agent` and `task` name it, and `run` may be on another machine",
+  }),
+);
+const Landing = orNull(
+  Type.Object(
+    { branch: Text, tasks: Count },
+    { title: 'RunLanding', description: 'The branch that is checked out, and how many of the landed tasks it has' },
+  ),
+);
 export const Verdicts = Type.Array(
-  Type.Object({ check: Text, status: Text, cause: Text, passed: Count, failed: Count, findings: Count, durationMs: Count }),
+  Type.Object(
+    {
+      check: Text,
+      status: Type.String({ description: '`green` (passed), `red` (failed), `timed-out` or `unavailable` (could not run)' }),
+      cause: Text,
+      passed: Count,
+      failed: Count,
+      skipped: Type.Integer({ minimum: 0, description: 'The number of tests that were skipped' }),
+      findings: Count,
+      durationMs: Count,
+      cached: Type.Boolean({ description: 'Whether the result was reused from an identical tree' }),
+    },
+    { title: 'CheckVerdict' },
+  ),
 );
 
-export const RunRow = Type.Object({
-  run: Text,
-  phase: Type.String({ description: 'baseline, working, draining, stopped, finished, interrupted or unreadable' }),
-  reason: Text,
-  title: Type.String({ description: 'Of its first task' }),
-  startedAt: orNull(Text),
-  tasks: Count,
-  landed: Count,
-  held: Count,
-  cost: Cost,
-  isEstimate: IsEstimate,
+export const COLUMNS = ['queued', 'working', 'needs-you', 'not-done', 'done'] as const;
+export const ColumnCounts = Type.Object(Object.fromEntries(COLUMNS.map((column) => [column, Count])), {
+  title: 'BoardCounts',
+  description: 'The number of tasks in each column of the board',
 });
 
-export const Run = Type.Object({
-  run: Text,
-  phase: RunRow.properties.phase,
-  reason: Text,
-  status: Type.String({ description: 'Where the run stands, in a sentence' }),
-  branch: Text,
-  startedAt: Text,
-  endedAt: orNull(Text),
-  agents: Texts,
-  tasks: Count,
-  landed: Count,
-  states: Type.Unsafe<Record<string, number>>({
-    type: 'object',
-    additionalProperties: Count,
-    description: 'The number of tasks in each state',
-  }),
-  cost: Type.Object(
-    { spent: Count, isEstimate: IsEstimate, unknownAttempts: Count, limit: orNull(Count) },
-    { description: 'In millionths of a USD' },
-  ),
-  tokens: Type.Object({ used: Count, limit: orNull(Count) }),
-  baseline: Verdicts,
-  alerts: Texts,
-  next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
-});
+export const RunRow = Type.Object(
+  {
+    run: Text,
+    phase: Type.String({ description: 'baseline, working, draining, stopped, finished, interrupted or unreadable' }),
+    reason: Text,
+    title: Type.String({ description: 'Of its first task' }),
+    startedAt: orNull(Text),
+    tasks: Count,
+    landed: Count,
+    held: Count,
+    landedOn: Landing,
+    cost: Cost,
+    isEstimate: IsEstimate,
+  },
+  { title: 'RunRow' },
+);
 
-export const TaskRow = Type.Object({
-  id: Text,
-  title: Text,
-  state: Type.String({ description: 'As in a run summary, or `cancelled`' }),
-  detail: Text,
-  needs: Texts,
-  attempts: Count,
-});
-
-export const Task = Type.Object({
-  ...TaskRow.properties,
-  live: Type.Boolean({ description: 'Whether its run is live' }),
-  hasReviewer: Type.Boolean({ description: 'Whether its run has a reviewer agent' }),
-  text: Text,
-  files: Texts,
-  needsReview: Reasons,
-  notes: Type.Array(Type.String()),
-  standing: Type.String({ description: 'Of a landed task: whether it is verified, and who approved it' }),
-  addedBy: orNull(Text),
-  cancelledBy: orNull(Text),
-  messages: Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text }), {
-    description: 'The questions of its agent and the replies of people, oldest first',
-  }),
-  next: Text,
-  attempts: Type.Array(
-    Type.Object({
-      attempt: Count,
-      agent: Text,
-      outcome: Text,
-      startedAt: Text,
-      durationMs: orNull(Count),
-      cost: Cost,
-      isEstimate: IsEstimate,
-      change: orNull(Text),
-      filesTotal: Count,
-      said: Type.String({ description: "The agent's last message" }),
-      violations: Type.Array(Type.Object({ rule: Text, detail: Text })),
-      failure: Type.String({ description: 'What the next attempt is told' }),
-      verdicts: Verdicts,
+export const Run = Type.Object(
+  {
+    run: Text,
+    phase: RunRow.properties.phase,
+    reason: Text,
+    status: Type.String({ description: 'Where the run stands, in a sentence' }),
+    branch: Text,
+    startedAt: Text,
+    endedAt: orNull(Text),
+    agents: Texts,
+    tasks: Count,
+    landed: Count,
+    states: Type.Unsafe<Record<string, number>>({
+      type: 'object',
+      additionalProperties: Count,
+      description: 'The number of tasks in each state',
     }),
-  ),
-});
+    cost: Type.Object(
+      { spent: Count, isEstimate: IsEstimate, unknownAttempts: Count, limit: orNull(Count) },
+      { description: 'In millionths of a USD' },
+    ),
+    tokens: Type.Object({ used: Count, limit: orNull(Count) }),
+    landedOn: Landing,
+    columns: ColumnCounts,
+    pullRequests: Type.Array(Text, { description: 'The URLs of those that `skein pr` has opened' }),
+    baseline: Verdicts,
+    alerts: Texts,
+    next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
+  },
+  { title: 'Run' },
+);
 
-export const HeldChange = Type.Object({
-  run: Text,
-  task: Text,
-  title: Text,
-  agent: Text,
-  attempt: Count,
-  change: Type.String({ description: 'The commit that an approval or a rejection must name' }),
-  reasons: Reasons,
-  filesTotal: Count,
-  since: Text,
-});
+export const TaskRow = Type.Object(
+  {
+    id: Text,
+    title: Text,
+    state: Type.String({ description: 'As in a run summary, or `cancelled`' }),
+    detail: Text,
+    needs: Texts,
+    attempts: Count,
+  },
+  { title: 'TaskRow' },
+);
+
+export const Task = Type.Object(
+  {
+    ...TaskRow.properties,
+    live: Type.Boolean({ description: 'Whether its run is live' }),
+    hasReviewer: Type.Boolean({ description: 'Whether its run has a reviewer agent' }),
+    text: Text,
+    files: Texts,
+    needsReview: Reasons,
+    notes: Type.Array(Type.String()),
+    standing: Type.String({ description: 'Of a landed task: whether it is verified, and who approved it' }),
+    fleetTask: orNull(FleetTaskName),
+    followUp: orNull(Type.String({ description: 'The latest task that continues its conversation' })),
+    pullRequest: orNull(Text),
+    addedBy: orNull(Text),
+    cancelledBy: orNull(Text),
+    messages: Type.Array(Type.Object({ from: Type.Enum(['agent', 'person']), by: Text, text: Text, at: Text }), {
+      description: 'The questions of its agent and the replies of people, oldest first',
+    }),
+    next: Text,
+    attempts: Type.Array(
+      Type.Object(
+        {
+          attempt: Count,
+          agent: Text,
+          outcome: Text,
+          startedAt: Text,
+          durationMs: orNull(Count),
+          cost: Cost,
+          isEstimate: IsEstimate,
+          change: orNull(Text),
+          filesTotal: Count,
+          said: Type.String({ description: "The agent's last message" }),
+          violations: Type.Array(Type.Object({ rule: Text, detail: Text })),
+          failure: Type.String({ description: 'What the next attempt is told' }),
+          verdicts: Verdicts,
+        },
+        { title: 'TaskAttempt' },
+      ),
+    ),
+  },
+  { title: 'Task' },
+);
+
+export const HeldChange = Type.Object(
+  {
+    fleet: InFleet,
+    run: Text,
+    task: Text,
+    title: Text,
+    agent: Text,
+    attempt: Count,
+    change: Type.String({ description: 'The commit that an approval or a rejection must name' }),
+    reasons: Reasons,
+    filesTotal: Count,
+    since: Text,
+  },
+  { title: 'HeldChange' },
+);
 export type HeldChange = Static<typeof HeldChange>;
 
-export const Question = Type.Object({ run: Text, task: Text, title: Text, agent: Text, question: Text, since: Text });
+export const Question = Type.Object(
+  { fleet: InFleet, run: Text, task: Text, title: Text, agent: Text, question: Text, since: Text },
+  { title: 'Question' },
+);
 export type Question = Static<typeof Question>;

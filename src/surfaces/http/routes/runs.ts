@@ -2,18 +2,21 @@
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
+import type { Delivered } from '../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { haltWords, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
+import { haltWords, iso, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import { goesOn, standingOf } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
+import { BOARD_ROUTES, countColumns, stateIn } from './board.ts';
+import { FLEET_TASK_ROUTES } from './fleet-tasks.ts';
+import { ownerOfRun } from './fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
-import { findRun, findTask, isInterrupted, OF_RUN, OF_TASK, readerOf, stateOf } from './runs-data.ts';
-import { heldChanges } from './runs-held.ts';
+import { allDigests, deliveriesOf, findRun, findTask, isInterrupted, OF_RUN, OF_TASK, readerOf, stateOf } from './runs-data.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 const TITLES_MAX = 240;
@@ -36,7 +39,10 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, query }) {
       const reader = await readerOf(context);
       const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
-      return { items: ((await reader?.digests(items)) ?? []).map(({ row }) => row), next };
+      const rows: Static<typeof RunRow>[] = [];
+      for (const { row } of (await reader?.digests(items)) ?? [])
+        rows.push({ ...row, landedOn: landedOn(await (await deliveriesOf(context)).read(row)) });
+      return { items: rows, next };
     },
   }),
   route({
@@ -48,7 +54,12 @@ export const RUN_ROUTES: readonly Route[] = [
     query: Type.Object(PAGE),
     response: Page(HeldChange),
     live: 1000,
-    handle: async ({ context, query }) => paginate(await heldChanges(context), query, ({ run, task }) => [-Number(run), task]),
+    handle: async ({ context, query }) =>
+      paginate(
+        (await allDigests(context)).flatMap(({ held }) => held),
+        query,
+        ({ run, task }) => [-Number(run), task],
+      ),
   }),
   route({
     id: 'getRun',
@@ -71,7 +82,7 @@ export const RUN_ROUTES: readonly Route[] = [
         interrupted: isInterrupted(found),
         halts: halts.ok ? halts.value : [],
       });
-      return runOf(found, summary);
+      return runOf(found, summary, await (await deliveriesOf(context)).read(summary));
     },
   }),
   route({
@@ -133,6 +144,10 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params }) {
       const { task, live, view } = await findTask(context, params);
       const summary = taskOf(params.run, task);
+      const latest =
+        view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
+      const { startedAt: since, landed } = view.run;
+      const delivered = await (await deliveriesOf(context)).read({ run: params.run, startedAt: iso(since), landed });
       return {
         ...taskRow(task),
         live,
@@ -142,6 +157,9 @@ export const RUN_ROUTES: readonly Route[] = [
         needsReview: task.needsReview ?? [],
         standing: standingOf(summary),
         notes: changeNotes(summary),
+        fleetTask: await ownerOfRun(context, params.run),
+        followUp: latest === task ? null : latest.spec.id,
+        pullRequest: delivered.pullRequestOf(params.task, task.follows),
         addedBy: task.addedBy ?? null,
         cancelledBy: task.cancelledBy ?? null,
         messages: summary.messages ?? [],
@@ -169,6 +187,8 @@ export const RUN_ROUTES: readonly Route[] = [
       };
     },
   }),
+  ...BOARD_ROUTES,
+  ...FLEET_TASK_ROUTES,
   ...ATTEMPT_ROUTES,
   ...RUN_ACTION_ROUTES,
 ];
@@ -189,7 +209,7 @@ function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
   return { id, title, state: stateOf(task), detail: task.detail, needs, attempts: task.attempts.length };
 }
 
-function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
+function runOf({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(stateOf)) states[state] = (states[state] ?? 0) + 1;
@@ -211,6 +231,7 @@ function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
     tasks: view.tasks.length,
     landed,
     states,
+    columns: countColumns(view.tasks.map((task) => stateIn(phase, stateOf(task)))),
     cost: {
       spent: Math.max(cost.spent, total('cost')),
       ...estimateIn([cost, ...usages]),
@@ -218,18 +239,24 @@ function runOf({ view }: RunSnapshot, summary: RunSummary): Static<typeof Run> {
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
     tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
+    landedOn: landedOn(delivered),
+    pullRequests: [...delivered.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
     alerts: [
       ...halts.map(haltWords),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
-    next: nextOf(summary, states),
+    next: nextOf(summary, states, delivered.landing?.tasks.size ?? 0),
   };
 }
 
-function nextOf(summary: RunSummary, states: Readonly<Record<string, number>>): string[] {
+function landedOn({ landing }: Delivered): Static<typeof Run>['landedOn'] {
+  return landing && { branch: landing.branch, tasks: landing.tasks.size };
+}
+
+function nextOf(summary: RunSummary, states: Readonly<Record<string, number>>, onBranch: number): string[] {
   const { run, phase, landed } = summary;
   if (phase === 'stopped' || phase === 'interrupted') return goesOn(summary);
   if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
-  return [...('open' in states ? [`skein resume ${run}`] : []), ...(landed > 0 ? [`skein land ${run}`] : [])];
+  return [...('open' in states ? [`skein resume ${run}`] : []), ...(landed > onBranch ? [`skein land ${run}`] : [])];
 }

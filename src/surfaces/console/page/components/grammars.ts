@@ -30,5 +30,6 @@ export function tokenize(language: string, lines: readonly string[]): Token[][] 
     }
   }
   // A reviewer must see the text itself, whatever a grammar makes of it.
-  return lines.every((line, i) => tokens[i]?.map(({ text }) => text).join('') === line) ? tokens : null;
+  if (tokens.length !== lines.length || tokens.flat().some(({ text }) => /\p{Cs}/u.test(text))) return null;
+  return lines.every((line, i) => tokens[i]!.map(({ text }) => text).join('') === line) ? tokens : null;
 }

@@ -1,16 +1,17 @@
 /** One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. */
 import {
   Action,
-  api,
   Badge,
   Clipped,
-  Code,
   type Content,
-  Json,
+  endpoint,
   link,
   Load,
+  Markdown,
   path,
   plural,
+  post,
+  type Schema,
   Time,
   type Tone,
   useData,
@@ -19,86 +20,45 @@ import {
   visible,
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.tsx';
-import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
-import { ReplyToTask } from './runs-actions.tsx';
+import { ExactJson } from '../components/exact.tsx';
+import { ReplyForm, SentNotice } from './review-reply.tsx';
+import { ReviewReasons, taskHref, type TaskName } from './runs-labels.tsx';
 
-type Question = Readonly<Record<'run' | 'task' | 'title' | 'agent' | 'question', string>>;
-
-interface Approval {
-  readonly id: string;
-  readonly hash: string;
-  readonly fleet: string;
-  readonly agents: readonly string[];
-  readonly reason: string;
-  readonly type: string;
-  readonly correlation: string;
-  readonly data?: unknown;
-}
-
-interface Attempt {
-  readonly at: string;
-  readonly reason: string;
-  readonly detail: string;
-}
-
-interface DeadLetter extends Attempt {
-  readonly host: string;
-  readonly key: string;
-  readonly fleet: string | null;
-  readonly correlation: string | null;
-  readonly type: string;
-  readonly audience: string;
-  readonly attempts: number;
-  readonly resumes: boolean;
-  readonly retryPending: boolean;
-}
-
-interface Conflict {
-  readonly memory: string;
-  readonly id: string;
-  readonly scope: string;
-  readonly about: string;
-  readonly question: string | null;
-  readonly sides: readonly { readonly author: string; readonly text: string; readonly confidence: number; readonly at: string }[];
-}
-
-interface Change {
-  readonly run: string;
-  readonly task: string;
-  readonly title: string;
-  readonly agent: string;
-  readonly filesTotal: number;
-  readonly reasons: readonly { readonly kind: string; readonly detail: string }[];
-}
-
-interface Alert {
-  readonly subject: string;
-  readonly rule: string;
-  readonly severity: string;
-  readonly detail: string;
-  readonly advice: string;
-  readonly runbook: string | null;
-}
+type Conflict = Schema<'MemoryConflict'>;
 
 interface Props<T> {
   readonly item: T;
   readonly since: string | null;
 }
 
-export const CARDS: Readonly<Record<string, (props: Props<never>) => View>> = {
-  unreadable: UnreadableCard,
-  alert: AlertCard,
-  halt: HaltCard,
-  approval: ApprovalCard,
-  question: QuestionCard,
-  change: ChangeCard,
-  'dead-letter': DeadLetterCard,
-  conflict: ConflictCard,
-};
+/** Dead letters are shown in groups instead. */
+export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): View | null {
+  switch (entry.kind) {
+    case 'unreadable':
+      return <UnreadableCard {...entry} />;
+    case 'alert':
+      return <AlertCard {...entry} />;
+    case 'halt':
+      return <HaltCard {...entry} />;
+    case 'approval':
+      return <ApprovalCard {...entry} />;
+    case 'question':
+      return <QuestionCard {...entry} />;
+    case 'change':
+      return <ChangeCard {...entry} />;
+    case 'conflict':
+      return <ConflictCard {...entry} />;
+    case 'dead-letter':
+      return null;
+  }
+}
 
 function Card(
-  props: Pick<Props<never>, 'since'> &
-    Record<'title' | 'about' | 'actions' | 'children', Content> & { label: string; tone: Tone },
+  props: Partial<Record<'title' | 'about' | 'actions' | 'children', Content>> & {
+    label: string;
+    tone: Tone;
+    since?: string | null;
+  },
 ): View {
   return (
     <article class={`panel inbox-card tone-${props.tone}`} data-row>
@@ -128,21 +88,27 @@ function keyed(key: string, button: View): View {
   );
 }
 
+/** `host/flow/shop` is the fleet `shop` to its operator. */
+function nameHost(label: string): string {
+  return label.replace(/^host\/(\w+)\//, (_, kind: string) =>
+    kind === 'flow' ? 'Fleet ' : `${kind[0]!.toUpperCase()}${kind.slice(1)} `,
+  );
+}
+
 function timeline(fleet: string | null, correlation: string | null): Content {
   return fleet !== null && correlation !== null && <a href={link(path`/fleets/${fleet}/messages/${correlation}`)}>Timeline</a>;
 }
 
-function ApprovalCard({ item, since }: Props<Approval>): View {
+function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const { id, hash, fleet, agents, reason, type } = item;
   const [isAsked, ask] = useState(false);
-  const whole = useData<Approval>(isAsked ? path`/approvals/${id}` : null);
+  const whole = useData(isAsked ? endpoint('/approvals/{approval}', { approval: id }) : null);
   const { data } = whole.data ?? item;
-  const message = data !== undefined && <Json value={data} label="Message" />;
+  const message = data !== undefined && <ExactJson value={data} label="Message" />;
   const receivers = agents.length === 0 ? `the outputs of ${fleet}` : agents.map((agent) => `${fleet}/${agent}`).join(', ');
-  type Decided = { readonly applied: string };
-  const decide = (decision: string) => (comment: string) =>
-    api.post<Decided>(path`/approvals/${id}/${decision}`, { hash, comment });
-  const done = (verb: string) => (decided: Decided) =>
+  const decide = (decision: 'approve' | 'reject') => (comment: string) =>
+    post(`/approvals/{approval}/${decision}`, { approval: id }, { hash, comment });
+  const done = (verb: string) => (decided: Schema<'ApprovalDecision'>) =>
     decided.applied === 'now' ? verb : `${verb}. It takes effect when ${fleet} next starts.`;
   const approval = {
     title: 'Approve this message?',
@@ -155,7 +121,7 @@ function ApprovalCard({ item, since }: Props<Approval>): View {
       </>
     ),
     comment: 'optional',
-  };
+  } as const;
   const rejection = {
     title: 'Reject this message?',
     body: (
@@ -165,7 +131,7 @@ function ApprovalCard({ item, since }: Props<Approval>): View {
       </>
     ),
     comment: 'required',
-  };
+  } as const;
   const actions = [
     keyed(
       'x',
@@ -208,78 +174,14 @@ function ApprovalCard({ item, since }: Props<Approval>): View {
   );
 }
 
-function DeadLetterCard({ item, since }: Props<DeadLetter>): View {
-  const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
-  const address = path`/dead-letters/${host}/${key}`;
-  const [isOpen, setOpen] = useState(false);
-  type Whole = { readonly history: readonly Attempt[]; readonly data?: unknown; readonly error?: Thrown };
-  const whole = useData<Whole>(isOpen ? address : null);
-  const retried = ({ done }: { readonly done: string }): string =>
-    done === 'noted'
-      ? `It will be retried when ${fleet ?? host} next starts.`
-      : 'Resubmitted. If it fails again, it returns to the inbox.';
-  const drop = {
-    title: 'Drop this dead letter?',
-    body: 'The message is deleted and cannot be retried. The ledger records that you dropped it.',
-  };
-  const retry = { address, done: retried, disabled: retryPending && 'A retry is already pending.' };
-  const actions = [
-    ...(resumes ? [restartAction(retry)] : []),
-    keyed(
-      'x',
-      <Action
-        label="Drop…"
-        role="operator"
-        kind="danger"
-        confirm={drop}
-        run={() => api.post(`${address}/drop`)}
-        done="Dropped"
-      />,
-    ),
-    keyed('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
-  ];
-  const title =
-    type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
-  const about = (
-    <>
-      <span>
-        {plural(attempts, 'attempt')}, {reason}
-        {retryPending && ', retry pending'}
-      </span>
-      {timeline(fleet, item.correlation)}
-    </>
-  );
-  const attempt = (one: Attempt): View => (
-    <li>
-      <Time at={one.at} /> <b>{` ${one.reason} `}</b>
-      <Clipped text={one.detail} chars={300} />
-    </li>
-  );
-  const details = ({ history, data, error }: Whole): View => (
-    <>
-      {stackTrace(error)}
-      {data !== undefined && <Json value={data} label="Message" />}
-      <ul>{history.map(attempt)}</ul>
-    </>
-  );
-  return (
-    <Card label="Dead letter" tone="bad" title={title} about={about} since={since} actions={actions}>
-      <Code text={detail} label="Error" />
-      <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
-        <summary>Message and attempts</summary>
-        {isOpen && <Load of={whole}>{details}</Load>}
-      </details>
-    </Card>
-  );
-}
-
 function ConflictCard({ item: { memory, id, scope, about, question, sides }, since }: Props<Conflict>): View {
-  const resolve = (verdict: object): Promise<unknown> => api.post(path`/memory-conflicts/${memory}/${id}/resolve`, verdict);
+  const resolve = (verdict: { text: string } | { take: 'both' } | { side: number }): Promise<unknown> =>
+    post('/memory-conflicts/{memory}/{conflict}/resolve', { memory, conflict: id }, verdict);
   const choice = (
     label: string,
     title: string,
     body: Content,
-    run: (comment: string, fields: Record<string, string>) => unknown,
+    run: (comment: string, fields: Record<string, string>) => Promise<unknown>,
   ): View => (
     <Action
       label={label}
@@ -296,7 +198,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     </label>
   );
   const actions = [
-    choice('Correct…', 'Replace all sides?', correction, (_, { text }) => resolve({ text })),
+    choice('Correct…', 'Replace all sides?', correction, (_, { text = '' }) => resolve({ text })),
     choice(
       sides.length === 2 ? 'Keep both…' : 'Keep all…',
       'Keep every side?',
@@ -335,7 +237,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
       title={visible(about)}
       about={
         <span>
-          in the scope {scope} of {memory}
+          in the scope {scope} of {nameHost(memory)}
         </span>
       }
       since={since}
@@ -347,45 +249,49 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
   );
 }
 
-/** An approval is bound to the diff that was shown, so the buttons are beside the diff. */
-function QuestionCard({ item: { run, task, title, agent, question }, since }: Props<Question>): View {
-  const reply = keyed('a', <ReplyToTask run={run} task={task} isAsked />);
+function nameTask({ fleet, agent, run, task }: Schema<'Question' | 'HeldChange'>): TaskName {
+  return fleet === undefined ? { run, task } : { fleet, agent, task };
+}
+
+function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
+  const { fleet, run, title, agent, question } = item;
+  const [sent, setSent] = useState<string | undefined>(undefined);
   const about = (
     <span>
-      <a href={link(path`/runs/${run}/tasks/${task}`)}>run {run}</a>, asked by {agent}
+      {agent} asks in {fleet ?? `run ${run}`}
     </span>
   );
+  const open = (
+    <a class="button" href={taskHref(nameTask(item))}>
+      Open the task
+    </a>
+  );
   return (
-    <Card label="Question" tone="review" title={visible(title)} about={about} since={since} actions={reply}>
-      <p class="runs-text">
-        <Clipped text={question} chars={2000} />
-      </p>
+    <Card label="Question" tone="review" title={visible(title)} about={about} since={since} actions={open}>
+      <Markdown text={question} />
+      {sent !== undefined && <SentNotice fleet={fleet!} id={sent} />}
+      <ReplyForm task={nameTask(item)} label="Your answer" onSent={(_, message) => setSent(message)} />
     </Card>
   );
 }
 
-function ChangeCard({ item: { run, task, title, agent, filesTotal, reasons }, since }: Props<Change>): View {
+/** An approval is bound to the diff that was shown, so the buttons are beside the diff. */
+function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
+  const { fleet, run, title, agent, filesTotal, reasons } = item;
   const review = keyed(
     'a',
-    <a class="button primary" href={link(path`/runs/${run}/tasks/${task}`)}>
+    <a class="button primary" href={taskHref(nameTask(item))}>
       Review the diff
     </a>,
   );
   const about = (
     <span>
-      run {run}, {plural(filesTotal, 'file')} changed by {agent}
+      {plural(filesTotal, 'file')} changed by {agent} in {fleet ?? `run ${run}`}
     </span>
   );
   return (
     <Card label="Held change" tone="review" title={visible(title)} about={about} since={since} actions={review}>
-      <ul>
-        {reasons.map(({ kind, detail }) => (
-          <li>
-            <b>{`${kind} `}</b>
-            <Clipped text={detail} chars={300} />
-          </li>
-        ))}
-      </ul>
+      <ReviewReasons reasons={reasons} />
     </Card>
   );
 }
@@ -413,16 +319,7 @@ function HaltCard({ item, since }: Props<Halt>): View {
   );
 }
 
-function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } }: Props<Alert>): View {
-  // Of Markdown, a runbook uses only paragraphs, code and links into the manual.
-  const paragraph = (text: string): View => (
-    <p>
-      {text
-        .replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1')
-        .split('`')
-        .map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>))}
-    </p>
-  );
+function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } }: Props<Schema<'Alert'>>): View {
   const about = (
     <>
       <span>{rule}</span>
@@ -434,8 +331,13 @@ function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } 
     </>
   );
   return (
-    <Card label="Alert" tone={severity === 'page' ? 'bad' : 'busy'} title={visible(`${subject}: ${detail}`)} about={about}>
-      {advice !== '' && (runbook === null ? <p>Next: {advice}</p> : advice.split('\n\n').map(paragraph))}
+    <Card
+      label="Alert"
+      tone={severity === 'page' ? 'bad' : 'busy'}
+      title={visible(`${nameHost(subject)}: ${detail}`)}
+      about={about}
+    >
+      {advice !== '' && (runbook === null ? <p>Next: {advice}</p> : <Markdown text={advice} />)}
     </Card>
   );
 }

@@ -2,12 +2,13 @@
 import {
   type Area,
   Empty,
+  endpoint,
   link,
   Load,
-  type Page,
   PageHeader,
   Pager,
   plural,
+  type Schema,
   Tabs,
   useData,
   usePaged,
@@ -15,25 +16,14 @@ import {
   useShortcut,
   type View,
   type ViewProps,
-  withQuery,
 } from '../ui.ts';
-import { CARDS } from './inbox-items.tsx';
+import { InboxCard } from './inbox-items.tsx';
 import './inbox.css';
 
-interface Item {
-  readonly kind: string;
-  readonly id: string;
-  readonly since: string | null;
-  readonly item: unknown;
-}
-
-interface Inbox extends Page<Item> {
-  readonly total: number;
-  readonly counts: Readonly<Record<string, number>>;
-}
+type Inbox = Schema<'Inbox'>;
 
 const COUNT_MS = 5000;
-const KINDS = new Map([
+const KINDS = new Map<keyof Inbox['counts'], string>([
   ['approval', 'Approvals'],
   ['question', 'Questions'],
   ['change', 'Held changes'],
@@ -45,15 +35,15 @@ const KINDS = new Map([
 
 export const INBOX: Area = {
   views: { '/inbox': InboxView },
-  counts: { inbox: () => useData<Inbox>('/inbox?limit=1', COUNT_MS).data?.total },
+  counts: { inbox: () => useData(endpoint('/inbox', { limit: 1 }), COUNT_MS).data?.total },
 };
 
 function InboxView({ query }: ViewProps): View {
-  const kind = KINDS.has(query['kind'] ?? '') ? query['kind']! : '';
-  const inbox = usePaged<Item, Inbox>(withQuery('/inbox', { kind }), { pace: 'live', limit: 25 });
+  const kind = [...KINDS.keys()].find((one) => one === query['kind']) ?? '';
+  const inbox = usePaged(endpoint('/inbox', { kind, without: 'dead-letter' }), { pace: 'live', limit: 25 });
   const latest = useRef<Inbox | undefined>(undefined); // keeps the numbers while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
-  useShortcut('a', 'Approve or review the selected item', () => press('a'));
+  useShortcut('a', 'Approve, answer or review the selected item', () => press('a'));
   useShortcut('x', 'Reject or drop the selected item', () => press('x'));
   useShortcut('r', 'Retry or resume the selected item', () => press('r'));
   useShortcut('1', 'Keep the first side of a conflict', () => press('1'));
@@ -76,10 +66,7 @@ function InboxView({ query }: ViewProps): View {
     ) : (
       <Empty title={`No ${KINDS.get(kind)!.toLowerCase()}`} />
     );
-  const card = (one: Item): View => {
-    const Card = CARDS[one.kind];
-    return <Card key={`${one.kind} ${one.id}`} item={one.item} since={one.since} />;
-  };
+  const card = (entry: Schema<'InboxItem'>): View => <InboxCard key={`${entry.kind} ${entry.id}`} entry={entry} />;
   return (
     <>
       <PageHeader title="Inbox" lede={lede} />
@@ -93,5 +80,7 @@ function InboxView({ query }: ViewProps): View {
 }
 
 function press(key: string): void {
-  document.activeElement?.closest('.inbox-card')?.querySelector<HTMLElement>(`[data-key="${key}"] > .button`)?.click();
+  const card = document.activeElement?.closest('.inbox-card');
+  if (key === 'a') card?.querySelector('textarea')?.focus();
+  card?.querySelector<HTMLElement>(`[data-key="${key}"] > .button`)?.click();
 }

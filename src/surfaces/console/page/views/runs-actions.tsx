@@ -1,24 +1,8 @@
 /** The buttons that change a run, and their dialogs. */
-import { Action, api, Clipped, Facts, Load, Notice, path, plural, useData, type View } from '../ui.ts';
-import { labelOf } from './runs-labels.tsx';
+import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, whole } from '../ui.ts';
+import { labelOf, ReviewReasons } from './runs-labels.tsx';
 
-interface Edited {
-  readonly task: { readonly id: string; readonly state: string; readonly detail: string };
-}
-
-interface Landing {
-  readonly branch: string;
-  readonly how: string;
-  readonly from: string;
-  readonly to: string;
-  readonly tasks: readonly string[];
-  readonly notes: readonly string[];
-}
-
-interface Plan extends Landing {
-  readonly plan: string | null;
-  readonly unfinished: number;
-}
+type Edited = Schema<'EditedTask'>;
 
 interface OfTask {
   readonly run: string;
@@ -33,8 +17,8 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
       .split(at)
       .map((part) => part.trim())
       .filter(Boolean);
-  const add = (_: string, { title, text, needs, files }: Fields): Promise<unknown> =>
-    api.post(path`/runs/${run}/tasks`, { title, text, needs: split(needs, /[\s,]+/), files: split(files, /\n/) });
+  const add = (_: string, { title = '', text, needs, files }: Fields): Promise<Edited> =>
+    post('/runs/{run}/tasks', { run }, { title, text, needs: split(needs, /[\s,]+/), files: split(files, /\n/) });
   const body = (
     <>
       <p>It uses the agents, checks and limits that this run was started with.</p>
@@ -69,28 +53,6 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
   );
 }
 
-export function ReplyToTask({ run, task, isAsked }: OfTask & { readonly isAsked: boolean }): View {
-  const body = (
-    <>
-      <p>Its agent continues with your message. If the run has ended, it is resumed under its own limits.</p>
-      <label class="field">
-        Message
-        <textarea name="text" rows={5} maxlength={8000} required />
-      </label>
-    </>
-  );
-  return (
-    <Action
-      label="Reply…"
-      role="operator"
-      kind={isAsked ? 'primary' : undefined}
-      confirm={{ title: `Reply to ${task}`, body }}
-      run={(_: string, { text }: Fields) => api.post(path`/runs/${run}/tasks/${task}/reply`, { text })}
-      done={(sent: Edited) => `Sent to ${sent.task.id}`}
-    />
-  );
-}
-
 export function CancelTask({ run, task }: OfTask): View {
   const confirm = {
     title: `Cancel ${task}?`,
@@ -102,28 +64,46 @@ export function CancelTask({ run, task }: OfTask): View {
       role="operator"
       kind="danger"
       confirm={confirm}
-      run={() => api.post(path`/runs/${run}/tasks/${task}/cancel`, {})}
+      run={() => post('/runs/{run}/tasks/{task}/cancel', { run, task })}
       done={`Cancelled ${task}`}
     />
   );
 }
 
-/** `change` is the commit whose diff is on screen. */
-export function Decide({ run, task, change }: OfTask & { readonly change: string }): View {
-  const decide = (decision: string) => (comment: string) =>
-    api.post(path`/runs/${run}/tasks/${task}/${decision}`, { change, comment });
+export interface Reviewed {
+  /** The change whose diff is on screen. */
+  readonly shown: Schema<'ChangedFiles'>;
+  readonly reasons: readonly Schema<'ReviewReason'>[];
+}
+
+export function WhatIsApproved({ shown: { change, total, items, added, removed }, reasons }: Reviewed): View {
+  return (
+    <>
+      <p>
+        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{whole(added)} −{whole(removed)}) is checked
+        again, and lands on the run's branch if it passes. You accept:
+      </p>
+      <ReviewReasons reasons={reasons} />
+      {items.length < total && <Notice tone="busy">This includes {plural(total - items.length, 'file')} on other pages.</Notice>}
+    </>
+  );
+}
+
+export function Decide({ run, task, ...reviewed }: OfTask & Reviewed): View {
+  const decide = (decision: 'approve' | 'reject') => (comment: string) =>
+    post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
   const approval = {
     title: `Approve ${task}?`,
-    body: `The change ${change.slice(0, 12)} is checked again, and lands on the run's branch if it passes.`,
+    body: <WhatIsApproved {...reviewed} />,
     comment: 'optional',
-  };
+  } as const;
   const rejection = {
     title: `Reject ${task}?`,
     body: 'The next attempt receives this diff and your comment.',
     comment: 'required',
-  };
+  } as const;
   const approve = async (comment: string): Promise<void> => {
-    const { state, detail } = ((await decide('approve')(comment)) as Edited).task;
+    const { state, detail } = (await decide('approve')(comment)).task;
     if (state !== 'landed')
       throw new Error(`Your approval was recorded, but ${task} did not land (${labelOf(state)}). ${detail}`);
   };
@@ -149,18 +129,19 @@ export function Decide({ run, task, change }: OfTask & { readonly change: string
   );
 }
 
-export function Land({ run, landed }: { readonly run: string; readonly landed: number }): View {
-  const land = async (_: string, { plan }: Fields): Promise<unknown> => {
+export function Land({ run, landed, landedOn }: Schema<'Run'>): View {
+  const land = async (_: string, { plan }: Fields): Promise<Schema<'LandedRun'>> => {
     if (plan === undefined) throw new Error('There is no plan to land.');
-    return api.post(path`/runs/${run}/land`, { plan });
+    return post('/runs/{run}/land', { run }, { plan });
   };
-  const result = ({ branch, to, notes }: Landing): string => [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
+  const result = ({ branch, to, notes }: Schema<'LandedRun'>): string =>
+    [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
   const confirm = { title: `Land run ${run}?`, body: <LandingPlan run={run} /> };
   return (
     <Action
       label="Land…"
       role="approver"
-      kind="primary"
+      kind={landed > (landedOn?.tasks ?? 0) ? 'primary' : undefined}
       disabled={landed === 0 && 'No task has landed on the branch of this run yet.'}
       confirm={confirm}
       run={land}
@@ -170,8 +151,8 @@ export function Land({ run, landed }: { readonly run: string; readonly landed: n
 }
 
 function LandingPlan({ run }: { readonly run: string }): View {
-  const found = useData<Plan>(path`/runs/${run}/landing`);
-  const show = ({ plan, branch, how, from, to, tasks, notes, unfinished }: Plan): View => {
+  const found = useData(endpoint('/runs/{run}/landing', { run }));
+  const show = ({ plan, branch, how, from, to, tasks, notes, unfinished }: Schema<'LandingPlan'>): View => {
     if (plan === null)
       return (
         <p>
@@ -188,7 +169,7 @@ function LandingPlan({ run }: { readonly run: string }): View {
           ({how})
         </>
       ),
-      [plural(tasks.length, 'task')]: <Clipped text={tasks.join(', ')} chars={300} />,
+      [plural(tasks.length, 'task')]: tasks.join(', '),
       'Left out': unfinished > 0 && plural(unfinished, 'unfinished task'),
     };
     return (

@@ -1,5 +1,21 @@
 /** The words and colours that the views of runs share. */
-import { Badge, formatDollars, formatDuration, link, path, plural, Table, type Tone, type View, visible } from '../ui.ts';
+import {
+  Badge,
+  type Column,
+  type Content,
+  ExternalLink,
+  formatDollars,
+  formatDuration,
+  link,
+  path,
+  plural,
+  type Schema,
+  Table,
+  type Tone,
+  type View,
+  visible,
+} from '../ui.ts';
+import { Exact } from '../components/exact.tsx';
 
 /** Phases of runs, states of tasks, outcomes of attempts and results of checks. Any other one is in progress. */
 const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
@@ -18,6 +34,13 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   asked: ['needed input', 'review'],
   continued: ['continued', 'idle'],
   open: ['not done', 'bad'],
+  'not-done': ['not done', 'bad'],
+  'in-review': ['in review', 'review'],
+  'needs-description': ['needs a description', 'review'],
+  paused: ['paused', 'review'],
+  unusable: ['not started', 'bad'],
+  declined: ['declined', 'idle'],
+  merged: ['merged', 'ok'],
   failed: ['failed', 'bad'],
   blocked: ['blocked', 'idle'],
   cancelled: ['cancelled', 'idle'],
@@ -32,28 +55,60 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   unavailable: ['could not run', 'bad'],
 };
 
-export interface Verdict {
-  readonly check: string;
-  readonly status: string;
-  readonly cause: string;
-  readonly passed: number;
-  readonly failed: number;
-  readonly findings: number;
-  readonly durationMs: number;
-}
+type Verdict = Schema<'CheckVerdict'>;
+
+/** The task of a run, or of a fleet's coding agent. */
+export type TaskName = { readonly run: string; readonly task: string } | Schema<'FleetTaskName'>;
 
 export const labelOf = (state: string): string => LABELS[state]?.[0] ?? state;
 export const toneOf = (state: string): Tone => LABELS[state]?.[1] ?? 'busy';
 export const badge = (state: string): View => <Badge tone={toneOf(state)}>{labelOf(state)}</Badge>;
 export const formatCost = (micros: number | 'unknown'): string => (micros === 'unknown' ? micros : formatDollars(micros / 1e6));
-export const taskLink = (run: string, task: string): string => link(path`/runs/${run}/tasks/${task}`);
+export const taskLink = (run: string, task: string): string => taskHref({ run, task });
+
+export function taskHref(name: TaskName, query?: Parameters<typeof link>[1]): string {
+  return link(
+    'run' in name ? path`/runs/${name.run}/tasks/${name.task}` : path`/runs/fleets/${name.fleet}/${name.agent}/${name.task}`,
+    query,
+  );
+}
+
+export function pullRequestLink(url: string | null): Content {
+  return url !== null && <ExternalLink href={url}>Pull request{/\/\d+$/.exec(url)?.[0].replace('/', ' #')}</ExternalLink>;
+}
+
+export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
+  return ticket !== null && <ExternalLink href={ticket.url}>Ticket {visible(ticket.id)}</ExternalLink>;
+}
+
+export function landingBadge({ landed, landedOn }: Pick<Schema<'Run'>, 'landed' | 'landedOn'>): Content {
+  return (
+    landedOn !== null && (
+      <Badge tone="ok">
+        {landedOn.tasks < landed && 'partly '}landed on {visible(landedOn.branch)}
+      </Badge>
+    )
+  );
+}
+
+export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'ReviewReason'>[] }): View {
+  return (
+    <div class="said">
+      {reasons.map(({ kind, detail }) => (
+        <span>
+          <b>{kind}:</b> <Exact text={detail} />
+        </span>
+      ))}
+    </div>
+  );
+}
 
 export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }): View {
   const details = ({ passed, failed, findings, cause }: Verdict): string =>
     [passed + failed > 0 && `${passed} passed, ${failed} failed`, findings > 0 && plural(findings, 'finding'), visible(cause)]
       .filter(Boolean)
       .join('; ');
-  const columns = [
+  const columns: Column<Verdict>[] = [
     { title: 'Result', cell: ({ status }: Verdict) => badge(status) },
     {
       title: 'Check',

@@ -1,6 +1,8 @@
-/** One run: its figures, its next step, and its tasks as a graph or a list. */
+/** One run: its figures, its next step, and its tasks as a board, a graph or a list. */
 import {
+  type Column,
   Empty,
+  endpoint,
   Graph,
   link,
   linkHere,
@@ -9,6 +11,7 @@ import {
   PageHeader,
   Panel,
   path,
+  type Schema,
   Search,
   Select,
   type Stat,
@@ -16,56 +19,20 @@ import {
   Table,
   Tabs,
   Time,
+  type Tone,
   useLive,
   usePaged,
   type View,
   type ViewProps,
   visible,
   whole,
-  withQuery,
 } from '../ui.ts';
 import { AddTask, Land } from './runs-actions.tsx';
-import { badge, Checks, formatCost, labelOf, taskLink, toneOf, type Verdict } from './runs-labels.tsx';
+import { Board } from './runs-board.tsx';
+import { badge, Checks, formatCost, labelOf, landingBadge, pullRequestLink, taskLink, toneOf } from './runs-labels.tsx';
 
-interface Run {
-  readonly phase: string;
-  readonly status: string;
-  readonly branch: string;
-  readonly startedAt: string;
-  readonly endedAt: string | null;
-  readonly agents: readonly string[];
-  readonly tasks: number;
-  readonly landed: number;
-  readonly states: Readonly<Record<string, number>>;
-  readonly cost: {
-    readonly spent: number;
-    readonly isEstimate?: true;
-    readonly unknownAttempts: number;
-    readonly limit: number | null;
-  };
-  readonly tokens: { readonly used: number; readonly limit: number | null };
-  readonly baseline: readonly Verdict[];
-  readonly alerts: readonly string[];
-  readonly next: readonly string[];
-}
-
-interface Row {
-  readonly id: string;
-  readonly title: string;
-  readonly state: string;
-  readonly detail: string;
-  readonly needs: readonly string[];
-  readonly attempts: number;
-}
-
-interface Nodes {
-  readonly items: readonly {
-    readonly id: string;
-    readonly title?: string;
-    readonly state: string;
-    readonly needs: readonly number[];
-  }[];
-}
+type Run = Schema<'Run'>;
+type Row = Schema<'TaskRow'>;
 
 interface TasksProps {
   readonly run: string;
@@ -73,15 +40,16 @@ interface TasksProps {
 }
 
 const TABS = [
+  { id: 'board', label: 'Board' },
   { id: 'graph', label: 'Graph' },
   { id: 'list', label: 'List' },
 ];
 const NO_TASKS = <Empty title="No tasks to show" />;
 
 export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
-  const found = useLive<Run>(path`/runs/${run}`);
+  const found = useLive(endpoint('/runs/{run}', { run }));
   const { data } = found;
-  const { state, q: search, around } = query;
+  const { state, q: search, around, tab = (state ?? around) === undefined ? 'board' : 'graph' } = query;
   const where = data && ` on ${data.branch}${data.agents.length > 0 ? ` with ${data.agents.join(', ')}` : ''}`;
   const lede = data && (
     <>
@@ -89,27 +57,34 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       {where}
     </>
   );
-  const body = ({ alerts, states, baseline }: Run): View => {
-    const Tasks = query['tab'] === 'list' ? TaskList : TaskGraph;
-    const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`]);
+  const body = ({ alerts, states, baseline, pullRequests }: Run): View => {
+    const Tasks = tab === 'list' ? TaskList : TaskGraph;
+    const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`] as const);
     return (
       <>
         {alerts.map((text) => (
           <Notice tone="bad">{visible(text)}</Notice>
         ))}
-        <NextStep run={run} data={data} />
+        <NextStep run={run} data={data!} />
+        <div class="row">{pullRequests.map(pullRequestLink)}</div>
         <Stats items={statsOf(data!)} />
-        <Tabs label="Tasks" tabs={TABS} />
-        <div class="row">
-          <Search label="Search tasks" />
-          <Select label="State" param="state" options={[['', 'Any'], ...options]} />
-          {around !== undefined && (
-            <span>
-              Next to <b>{around}</b>: <a href={linkHere({ around: null })}>show all</a>
-            </span>
-          )}
-        </div>
-        <Tasks run={run} filter={{ state, search, around }} />
+        <Tabs label="Tasks" tabs={TABS} current={tab} />
+        {tab === 'board' ? (
+          <Board run={run} empty={NO_TASKS} />
+        ) : (
+          <>
+            <div class="row">
+              <Search label="Search tasks" />
+              <Select label="State" param="state" options={[['', 'Any'], ...options]} />
+              {around !== undefined && (
+                <span>
+                  Next to <b>{around}</b>: <a href={linkHere({ around: null })}>show all</a>
+                </span>
+              )}
+            </div>
+            <Tasks run={run} filter={{ state, search, around }} />
+          </>
+        )}
         {baseline.length > 0 && (
           <Panel title="Checks before any change">
             <Checks verdicts={baseline} />
@@ -120,11 +95,16 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   };
   return (
     <>
-      <PageHeader title={`Run ${run}`} trail={[['Runs', link('/runs')]]} status={data && badge(data.phase)} lede={lede}>
+      <PageHeader
+        title={`Run ${run}`}
+        trail={[['Runs', link('/runs')]]}
+        status={data && [badge(data.phase), landingBadge(data)]}
+        lede={lede}
+      >
         {data && (
           <>
             <AddTask run={run} phase={data.phase} />
-            <Land run={run} landed={data.landed} />
+            <Land {...data} />
           </>
         )}
       </PageHeader>
@@ -159,17 +139,20 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   );
 }
 
-function statsOf({ tasks, landed, states, cost, tokens }: Run): Stat[] {
-  const count = (tone: string): number =>
-    Object.entries(states).reduce((sum, [state, n]) => sum + (toneOf(state) === tone ? n : 0), 0);
+function statsOf({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
+  const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
+    label,
+    value: whole(columns[column]),
+    href: link(path`/runs/${run}`, { column }),
+    tone: columns[column] > 0 ? tone : undefined,
+  });
   const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
-  const [held, failed] = [count('review'), count('bad')];
   return [
-    { label: 'Landed', value: whole(landed), ...against(landed, tasks, whole) },
-    { label: 'In progress', value: whole(count('busy')) },
-    { label: 'Needs review', value: whole(held), ...(held > 0 && { tone: 'review' }) },
-    { label: 'Not done', value: whole(failed), ...(failed > 0 && { tone: 'bad' }) },
+    { ...counter('Landed', 'done'), ...against(landed, tasks, whole) },
+    counter('In progress', 'working'),
+    counter('Needs you', 'needs-you', 'review'),
+    counter('Not done', 'not-done', 'bad'),
     {
       label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${whole(cost.unknownAttempts)} unreported)`,
       value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
@@ -180,8 +163,8 @@ function statsOf({ tasks, landed, states, cost, tokens }: Run): Stat[] {
 }
 
 function TaskGraph({ run, filter }: TasksProps): View {
-  const graph = useLive<Nodes>(withQuery(path`/runs/${run}/graph`, filter));
-  const draw = ({ items }: Nodes): View => {
+  const graph = useLive(endpoint('/runs/{run}/graph', { run, ...filter }));
+  const draw = ({ items }: Schema<'GetTaskGraphResponse'>): View => {
     const nodes = items.map(({ id, title, state }) => ({
       id,
       label: title === undefined ? `${id}: ${labelOf(state)}` : visible(title),
@@ -212,10 +195,10 @@ function TaskGraph({ run, filter }: TasksProps): View {
 }
 
 function TaskList({ run, filter }: TasksProps): View {
-  const tasks = usePaged<Row>(withQuery(path`/runs/${run}/tasks`, filter), { pace: 'live' });
+  const tasks = usePaged(endpoint('/runs/{run}/tasks', { run, ...filter }), { pace: 'live' });
   const needs = (row: Row): string =>
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
-  const columns = [
+  const columns: Column<Row>[] = [
     { title: 'Task', cell: ({ id }: Row) => id },
     { title: 'State', cell: ({ state }: Row) => badge(state) },
     {

@@ -1,17 +1,21 @@
 /** One task: why it stands where it does, and each attempt with its checks, diff and transcript. */
 import {
   Clipped,
-  Code,
+  type Column,
+  type Content,
   Empty,
+  endpoint,
   Facts,
   formatDuration,
   link,
   linkHere,
   Load,
+  Markdown,
   Notice,
   PageHeader,
   Panel,
   path,
+  type Schema,
   Table,
   Tabs,
   Time,
@@ -22,47 +26,17 @@ import {
   type ViewProps,
   visible,
 } from '../ui.ts';
-import { CancelTask, Decide, ReplyToTask } from './runs-actions.tsx';
-import { Diff } from './runs-diff.tsx';
-import { badge, Checks, formatCost, taskLink, toneOf, type Verdict } from './runs-labels.tsx';
+import { Ansi } from '../components/ansi.tsx';
+import { Diff } from './review-diff.tsx';
+import { Conversation, ReplyButton } from './review-reply.tsx';
+import { CancelTask, Decide } from './runs-actions.tsx';
+import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, toneOf } from './runs-labels.tsx';
 import { Transcript } from './runs-transcript.tsx';
 
-interface Attempt {
-  readonly attempt: number;
-  readonly agent: string;
-  readonly outcome: string;
-  readonly startedAt: string;
-  readonly durationMs: number | null;
-  readonly cost: number | 'unknown';
-  readonly isEstimate?: true;
-  readonly change: string | null;
-  readonly said: string;
-  readonly violations: readonly { readonly rule: string; readonly detail: string }[];
-  readonly failure: string;
-  readonly verdicts: readonly Verdict[];
-}
+type Task = Schema<'Task'>;
+type Attempt = Schema<'TaskAttempt'>;
 
-interface Task {
-  readonly id: string;
-  readonly title: string;
-  readonly state: string;
-  readonly detail: string;
-  readonly live: boolean;
-  readonly hasReviewer: boolean;
-  readonly text: string;
-  readonly needs: readonly string[];
-  readonly files: readonly string[];
-  readonly notes: readonly string[];
-  readonly needsReview: readonly { readonly kind: string; readonly detail: string }[];
-  readonly standing: string;
-  readonly addedBy: string | null;
-  readonly cancelledBy: string | null;
-  readonly messages: readonly { readonly by: string; readonly text: string; readonly at: string }[];
-  readonly next: string;
-  readonly attempts: readonly Attempt[];
-}
-
-const COLUMNS = [
+const COLUMNS: readonly Column<Attempt>[] = [
   { title: 'Attempt', cell: ({ attempt }: Attempt) => `Attempt ${attempt}` },
   { title: 'Outcome', cell: ({ outcome }: Attempt) => badge(outcome) },
   { title: 'Agent', kind: 'wide', cell: ({ agent }: Attempt) => agent },
@@ -76,13 +50,14 @@ const COLUMNS = [
 ];
 
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
-  const found = useLive<Task>(path`/runs/${run}/tasks/${id}`);
+  const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id }));
   const { data } = found;
+  const name = data?.fleetTask ?? { run, task: id }; // a reply through the fleet counts in its budget
   const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
   const trail = [
     ['Runs', link('/runs')],
     [`Run ${run}`, link(path`/runs/${run}`)],
-  ];
+  ] as const;
   const body = (task: Task): View => {
     const { attempts } = task;
     const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
@@ -90,7 +65,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
       <>
         <Standing task={task} />
         <Facts of={factsOf(run, task)} />
-        {conversationOf(task)}
+        <Conversation task={name} messages={task.messages} isAsked={task.state === 'needs-input'} />
         <div class="columns">
           <Table
             label="Attempts"
@@ -121,7 +96,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
         <a class="button" href={link(path`/runs/${run}`, { around: id })}>
           Show in graph
         </a>
-        {data?.cancelledBy === null && <ReplyToTask run={run} task={id} isAsked={data.state === 'needs-input'} />}
+        {data?.cancelledBy === null && <ReplyButton task={name} />}
         {mayCancel && <CancelTask run={run} task={id} />}
       </PageHeader>
       <Load of={found}>{body}</Load>
@@ -130,9 +105,9 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 }
 
 function Standing({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
-  const lines =
+  const lines: Content[] =
     state === 'held'
-      ? [<b>A person must review this change</b>, ...needsReview.map((one) => visible(`${one.kind}: ${one.detail}`))]
+      ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
       : [visible(standing), visible(detail), next && `Next: ${next}`].filter(Boolean);
   lines.push(...notes.map((note) => visible(note)));
   if (lines.length === 0) return null;
@@ -140,14 +115,17 @@ function Standing({ task: { state, detail, needsReview, standing, next, notes } 
     <Notice tone={toneOf(state)}>
       <div class="said">
         {lines.map((line) => (
-          <span>{line}</span>
+          <div>{line}</div>
         ))}
       </div>
     </Notice>
   );
 }
 
-function factsOf(run: string, { text, needs, files, addedBy, cancelledBy }: Task): Record<string, unknown> {
+function factsOf(
+  run: string,
+  { text, needs, files, addedBy, cancelledBy, followUp, fleetTask, pullRequest }: Task,
+): Record<string, Content> {
   return {
     Instructions: text && (
       <span class="runs-text">
@@ -163,26 +141,16 @@ function factsOf(run: string, { text, needs, files, addedBy, cancelledBy }: Task
         </>
       )),
     Files: files.length > 0 && <code>{visible(files.join(', '))}</code>,
+    'Continued in': followUp !== null && <a href={taskLink(run, followUp)}>{followUp}</a>,
+    'Task of': fleetTask && (
+      <a href={taskHref(fleetTask)}>
+        {fleetTask.fleet}/{fleetTask.agent}
+      </a>
+    ),
+    Published: pullRequestLink(pullRequest),
     'Added by': addedBy,
     'Cancelled by': cancelledBy,
   };
-}
-
-function conversationOf({ messages }: Task): View | null {
-  const written = messages.filter(({ text }) => text !== '');
-  if (written.length === 0) return null;
-  return (
-    <Panel title="Conversation">
-      {written.map(({ by, text, at }) => (
-        <p class="runs-text">
-          <span class="dim">
-            {visible(by)}, <Time at={at} />:{' '}
-          </span>
-          <Clipped text={text} chars={2000} />
-        </p>
-      ))}
-    </Panel>
-  );
 }
 
 function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): View | null {
@@ -195,12 +163,15 @@ function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): V
         </p>
       ))}
       {verdicts.length > 0 && <Checks verdicts={verdicts} />}
-      {failure !== '' && <Code label="Failure" text={failure} />}
+      {failure !== '' && (
+        <div class="code" role="group" aria-label="Failure" tabindex={0}>
+          <Ansi text={failure} />
+        </div>
+      )}
       {said !== '' && (
-        <p class="runs-text">
-          <span class="dim">The agent said: </span>
-          <Clipped text={said} chars={400} />
-        </p>
+        <div class="review-message runs-said" role="group" aria-label="The agent's last message" tabindex={0}>
+          <Markdown text={said} />
+        </div>
       )}
     </Panel>
   );
@@ -216,16 +187,23 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
   ];
   const wanted = useQuery()['tab'];
   const tab = tabs.find(({ id }) => id === wanted)?.id ?? first;
-  const base = path`/runs/${run}/tasks/${task.id}/attempts/${attempt.attempt}`;
-  const decide = (shown: string): unknown => outcome === 'held' && <Decide run={run} task={task.id} change={shown} />;
+  const which = { run, task: task.id, attempt: attempt.attempt };
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
   const diff =
-    change === null ? (
+    change === null && outcome === 'running' ? (
+      <Empty title="The agent is working">Its diff appears here when it has finished.</Empty>
+    ) : change === null ? (
       <Empty title="No diff">
         {hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}
       </Empty>
     ) : (
-      <Diff base={base} actions={decide} />
+      <Diff
+        task={task.fleetTask ?? { run, task: task.id }}
+        hasWholeFiles
+        files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...which, heldFirst: outcome === 'held' })}
+        diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...which, ...query })}
+        actions={(shown) => outcome === 'held' && <Decide run={run} task={task.id} shown={shown} reasons={task.needsReview} />}
+      />
     );
   return (
     <>
@@ -233,7 +211,7 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       {tab === 'diff' ? (
         diff
       ) : (
-        <Transcript key={tab} base={base} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
+        <Transcript key={tab} which={which} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
       )}
     </>
   );

@@ -1,30 +1,41 @@
 /** What an agent said and did: followed live, or read in pages from the start. */
-import { Clipped, clock, Empty, Load, Notice, type Page, Pager, usePaged, useState, type View, withQuery } from '../ui.ts';
+import {
+  clock,
+  Empty,
+  endpoint,
+  Load,
+  Markdown,
+  Notice,
+  Pager,
+  type Schema,
+  usePaged,
+  useState,
+  type View,
+  visible,
+  whole,
+} from '../ui.ts';
+import { Ansi } from '../components/ansi.tsx';
 
-interface Event {
-  readonly at: string;
-  readonly type: string;
-  readonly text: string;
-  readonly tool?: string;
-  readonly input?: string;
-  readonly ok?: boolean;
-}
+/** Of a tool's input or output. The rest is one click away. */
+const TOOL_CHARS = 600;
 
-interface Events extends Page<Event> {
-  readonly earlier: boolean;
-  readonly note: string | null;
-}
-
-export function Transcript(props: { readonly base: string; readonly isReviewer: boolean; readonly isRunning: boolean }): View {
-  const { base, isReviewer, isRunning } = props;
+export function Transcript(props: {
+  readonly which: { readonly run: string; readonly task: string; readonly attempt: number };
+  readonly isReviewer: boolean;
+  readonly isRunning: boolean;
+}): View {
+  const { which, isReviewer, isRunning } = props;
   const [tail, setTail] = useState(isRunning);
-  const events = usePaged<Event, Events>(withQuery(`${base}/transcript`, { tail, reviewer: isReviewer }), {
-    pace: isRunning ? 'live' : 'once',
-    param: 'events',
-  });
+  const events = usePaged(
+    endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/transcript', { ...which, tail, reviewer: isReviewer }),
+    {
+      pace: isRunning ? 'live' : 'once',
+      param: 'events',
+    },
+  );
   const { data } = events;
   const isPartial = data !== undefined && (data.earlier || data.next !== null);
-  const log = ({ items }: Events): View => (
+  const log = ({ items }: Schema<'Transcript'>): View => (
     <div class={`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex={0}>
       <div>{items.map(line)}</div>
     </div>
@@ -48,19 +59,35 @@ export function Transcript(props: { readonly base: string; readonly isReviewer: 
   );
 }
 
-function line({ at, type, text, tool, input, ok }: Event): View {
+function line({ at, type, text, tool, input, ok }: Schema<'TranscriptEvent'>): View {
   const isBad = ok === false || type === 'error' || type === 'denial';
   return (
     <div class="runs-event">
       <span class="dim">{clock(Date.parse(at))}</span>
       <span class={isBad ? 'tone-bad toned' : 'dim'}>{ok === false ? 'failed' : type}</span>
-      <span>
-        <Clipped
-          key={at}
-          text={[tool, text, input].filter(Boolean).join('  ').trimEnd()}
-          chars={tool === undefined ? Infinity : 400}
-        />
-      </span>
+      {type === 'message' ? (
+        <Markdown text={text} />
+      ) : (
+        <Output key={at} tool={tool} text={[text, input].filter(Boolean).join('  ').trimEnd()} />
+      )}
     </div>
+  );
+}
+
+function Output({ tool, text }: { readonly tool: string | undefined; readonly text: string }): View {
+  const [isOpen, setOpen] = useState(false);
+  const isCut = !isOpen && tool !== undefined && text.length > 2 * TOOL_CHARS;
+  // Ending at white space cuts no colour sequence in two.
+  const shown = isCut ? text.slice(0, TOOL_CHARS).replace(/\s\S*$/, '') : text;
+  return (
+    <span>
+      {tool !== undefined && <b>{visible(tool)} </b>}
+      <Ansi text={shown} />
+      {isCut && (
+        <button type="button" class="more" onClick={() => setOpen(true)}>
+          Show more ({whole(text.length - shown.length)} characters left)
+        </button>
+      )}
+    </span>
   );
 }

@@ -1,43 +1,64 @@
-/** The runs of coding agents: their list, and the styles of all their views. */
+/** The runs of coding agents: the board of their tasks, and their list. */
 import {
   type Area,
   Badge,
+  type Column,
   Empty,
+  endpoint,
   link,
   PageHeader,
   path,
   plural,
+  type Schema,
   Table,
+  Tabs,
   Time,
   usePaged,
   type View,
+  type ViewProps,
   visible,
   whole,
 } from '../ui.ts';
-import { badge, formatCost } from './runs-labels.tsx';
+import { Board } from './runs-board.tsx';
+import { FleetTaskView } from './runs-fleet-task.tsx';
+import { badge, formatCost, landingBadge } from './runs-labels.tsx';
 import { RunView } from './runs-run.tsx';
 import { TaskView } from './runs-task.tsx';
 import './runs.css';
 
-interface Row {
-  readonly run: string;
-  readonly phase: string;
-  readonly reason: string;
-  readonly title: string;
-  readonly startedAt: string | null;
-  readonly tasks: number;
-  readonly landed: number;
-  readonly held: number;
-  readonly cost: number | 'unknown';
-  readonly isEstimate?: true;
-}
+type Row = Schema<'RunRow'>;
+
+const TABS = [
+  { id: 'board', label: 'Board' },
+  { id: 'list', label: 'All runs' },
+];
+const NO_RUNS = (
+  <Empty title="No runs yet" command="skein run tasks.md --agent claude">
+    Start one in a git repository.
+  </Empty>
+);
 
 export const RUNS: Area = {
-  views: { '/runs': RunList, '/runs/:run': RunView, '/runs/:run/tasks/:task': TaskView },
+  views: {
+    '/runs': RunsView,
+    '/runs/fleets/:fleet/:agent/:task': FleetTaskView,
+    '/runs/:run': RunView,
+    '/runs/:run/tasks/:task': TaskView,
+  },
 };
 
+function RunsView({ query }: ViewProps): View {
+  return (
+    <>
+      <PageHeader title="Runs" />
+      <Tabs label="Runs" tabs={TABS} />
+      {query['tab'] === 'list' ? <RunList /> : <Board empty={NO_RUNS} />}
+    </>
+  );
+}
+
 function RunList(): View {
-  const runs = usePaged<Row>('/runs', { pace: 'live' });
+  const runs = usePaged(endpoint('/runs'), { pace: 'live' });
   const about = ({ phase, reason, title, tasks }: Row): View => (
     <>
       {visible(phase === 'unreadable' ? reason : title)}
@@ -49,14 +70,19 @@ function RunList(): View {
       )}
     </>
   );
-  const columns = [
+  const columns: Column<Row>[] = [
     { title: 'Run', cell: ({ run }: Row) => `Run ${run}` },
     {
       title: 'State',
-      cell: ({ phase, held }: Row) => (
+      cell: ({ run, phase, held, landed, landedOn }: Row) => (
         <div class="row">
           {badge(phase)}
-          {held > 0 && <Badge tone="review">{plural(held, 'change')} to review</Badge>}
+          {landingBadge({ landed, landedOn })}
+          {held > 0 && (
+            <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
+              <Badge tone="review">{plural(held, 'change')} to review</Badge>
+            </a>
+          )}
         </div>
       ),
     },
@@ -65,15 +91,5 @@ function RunList(): View {
     { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },
   ];
-  const empty = (
-    <Empty title="No runs yet" command="skein run tasks.md --agent claude">
-      Start one in a git repository.
-    </Empty>
-  );
-  return (
-    <>
-      <PageHeader title="Runs" />
-      <Table label="Runs" paged={runs} columns={columns} empty={empty} href={({ run }: Row) => link(path`/runs/${run}`)} />
-    </>
-  );
+  return <Table label="Runs" paged={runs} columns={columns} empty={NO_RUNS} href={({ run }) => link(path`/runs/${run}`)} />;
 }

@@ -1,0 +1,43 @@
+/** The committed states of an agent, from all partitions. */
+import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import { decodeValue } from '../../flow/values.ts';
+import { FLOW_ROOM, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
+import { readState } from '../../flow/state-text.ts';
+import type { FleetSource } from './source.ts';
+
+const PAGE = 1000;
+
+export interface AgentState {
+  /** The ordering key. Null if it is so long that only its hash is stored. */
+  readonly key: Json;
+  /** Changes with the state. */
+  readonly version: string;
+  load(): Promise<unknown>;
+}
+
+/** All of them, or that of one ordering key. */
+export async function listStates({ partitions }: FleetSource, agent: string, key?: string): Promise<AgentState[]> {
+  const prefix = key === undefined ? `${agent}/` : statePrefix(stateOwner(agent, canonicalJson(key)).owner);
+  const found = partitions.map(async (partition) => {
+    const owners = new Map<string, StatePart[]>();
+    for (let after: string | undefined = prefix; after !== undefined;) {
+      // oxlint-disable-next-line no-await-in-loop -- page by page
+      const records = await partition.records({ room: FLOW_ROOM, table: STATE_TABLE, prefix, after, limit: PAGE });
+      const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
+      // The parts of a state must come from one read, so a full page leaves its last state to the next.
+      const whole = [...page].slice(0, records.length === PAGE ? -1 : undefined);
+      for (const [lane, parts] of whole)
+        owners.set(
+          lane,
+          parts.map(({ value }) => value as StatePart),
+        );
+      after = records.length === PAGE ? whole.at(-1)![1].at(-1)!.key : undefined;
+    }
+    return Array.from(owners, ([lane, parts]): AgentState => ({
+      key: key ?? (lane === '' || lane.startsWith('#') ? null : (JSON.parse(lane) as Json)),
+      version: sha256Hex(JSON.stringify([agent, lane, parts])),
+      load: async () => decodeValue(JSON.parse((await readState(partition.blobs, parts, `a state of ${agent}`)).text!) as Json),
+    }));
+  });
+  return (await Promise.all(found)).flat();
+}

@@ -1,0 +1,116 @@
+/** Where the work of runs has gone, for a server that asks often: their pull requests, and the branch that is checked out. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { direct } from '../../../runtime/embedded/exec.ts';
+import { placesOf } from '../../../runtime/embedded/places.ts';
+import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
+import { git } from '../adapters/repository/git.ts';
+import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
+import { taskSlug } from '../adapters/repository/names.ts';
+
+const HEAD_MS = 3000;
+const ENTRIES_PER_READ = 1000;
+const RUNS_KEPT = 500;
+const io = { exec: direct };
+
+export interface Delivered {
+  /** The branch that is checked out, and the tasks whose commits it has, also after a rebase or a squash. Null if it has none. */
+  readonly landing: { readonly branch: string; readonly tasks: ReadonlySet<string> } | null;
+  /** The URL of the latest pull request of each branch, from the run's ledger. */
+  readonly pullRequests: readonly string[];
+  /** That of the task's own branch, or else that of the run, if the task had landed when the run was last pushed. */
+  pullRequestOf(task: string, follows: string | undefined): string | null;
+}
+
+interface Known {
+  entries: number;
+  /** By branch. */
+  readonly urls: Map<string, string>;
+  pushed: string | null;
+  history?: { readonly key: string; readonly found: Promise<{ readonly landed: Set<string>; readonly pushed: Set<string> }> };
+}
+
+export class Deliveries {
+  readonly #repository: string;
+  readonly #runs = new Map<string, Known>();
+  #head: { readonly until: number; readonly lines: Promise<string[]> } | null = null;
+
+  constructor(repository: string) {
+    this.#repository = repository;
+  }
+
+  /** Call it after moving the branch. */
+  refresh(): void {
+    this.#head = null;
+  }
+
+  /** `startedAt` tells the run from an earlier one with its number, and `landed` is the number of its landed tasks. */
+  async read({
+    run,
+    startedAt,
+    landed,
+  }: {
+    readonly run: string;
+    readonly startedAt: string | null;
+    readonly landed: number;
+  }): Promise<Delivered> {
+    if (landed === 0) return { landing: null, pullRequests: [], pullRequestOf: () => null };
+    const known: Known = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
+    this.#runs.set(`${run} ${startedAt}`, known);
+    if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
+    await this.#readLedger(run, known);
+    const [commit, branch = 'HEAD'] = await this.#readHead();
+    const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
+    const key = `${head} ${landed} ${known.pushed}`;
+    if (known.history?.key !== key) known.history = { key, found: this.#readHistory(run, head, known.pushed) };
+    const found = await known.history.found.catch((error: unknown) => {
+      delete known.history;
+      throw error;
+    });
+    return {
+      landing: found.landed.size === 0 ? null : { branch, tasks: found.landed },
+      pullRequests: [...known.urls.values()],
+      pullRequestOf: (task, follows) =>
+        known.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
+        (found.pushed.has(task) ? known.urls.get(`skein/${run}`) : null) ??
+        null,
+    };
+  }
+
+  #readHead(): Promise<string[]> {
+    if (this.#head === null || this.#head.until < performance.now()) {
+      const result = git(io, ['rev-parse', 'HEAD', '--abbrev-ref', 'HEAD'], { cwd: this.#repository });
+      this.#head = {
+        until: performance.now() + HEAD_MS,
+        lines: result.then(({ code, out }) => (code === 0 ? out.split('\n') : [])),
+      };
+    }
+    return this.#head.lines;
+  }
+
+  async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<Known['history']>['found'] {
+    const history = await RunHistory.read(io, this.#repository, run);
+    const { landings = [] } = history ?? {};
+    const isHere = madeFrom(history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head));
+    const last = landings.findIndex(({ commit }) => commit === pushed);
+    return {
+      landed: new Set(landings.filter(isHere).map(({ task }) => task)),
+      pushed: new Set(landings.slice(0, last === -1 ? undefined : last + 1).map(({ task }) => task)),
+    };
+  }
+
+  async #readLedger(run: string, known: Known): Promise<void> {
+    for (;;) {
+      const { length, entries } = readEntryRange(placesOf(this.#repository).store(run), known.entries, ENTRIES_PER_READ);
+      for (const { body } of entries) {
+        const text = Buffer.from(body ?? []).toString();
+        if (!text.includes('"sent":')) continue;
+        const { sent, branch, url, commit } = JSON.parse(text) as Record<'sent' | 'branch' | 'url' | 'commit', string>;
+        if (sent === 'pull-request') known.urls.set(branch, url);
+        if (sent === 'push' && branch === `skein/${run}`) known.pushed = commit;
+      }
+      known.entries = Math.min(length, known.entries + ENTRIES_PER_READ);
+      if (known.entries === length) return;
+      await nextTurn();
+    }
+  }
+}

@@ -1,0 +1,42 @@
+/** A task's latest change as the fleet stores it, so that a person can review it on a machine that does not have the run. */
+import type { work } from '../../core/contracts/index.ts';
+import { allPatches, type ChangedFile, changedFiles, type FilePatch, type RunView } from '../../features/run/index.ts';
+
+const CHARS_MAX = 1_000_000;
+
+export interface StoredChange {
+  readonly commit: string;
+  readonly attempt: number;
+  /** Why it is held. */
+  readonly reasons: readonly work.ReviewReason[];
+  readonly filesTotal: number;
+  /** Null if even their list is too large. */
+  readonly files: readonly (ChangedFile & { readonly diff: FilePatch })[] | null;
+}
+
+/** The held change, or else the latest that is not a merge. */
+export async function readChange(repository: string, { tasks }: RunView): Promise<StoredChange | undefined> {
+  const held = tasks.findLast(({ state }) => state === 'held');
+  const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
+  const attempt = attempts.findLast(({ change }) => change !== null);
+  if (attempt === undefined) return undefined;
+  const about = {
+    commit: attempt.change!,
+    attempt: attempt.fence,
+    reasons: held?.needsReview ?? [],
+    filesTotal: attempt.filesTotal,
+  };
+  const listed = await changedFiles(repository, about.commit);
+  let room = CHARS_MAX - JSON.stringify(listed).length;
+  if (!listed.ok || room < 0) return { ...about, files: null };
+  const patches = (await allPatches(repository, about.commit, listed.value)) ?? [];
+  // The smallest first, so that a lock file does not displace the code.
+  const kept = new Map(
+    [...patches.entries()].toSorted(([, a], [, b]) => a.length - b.length).filter(([, patch]) => (room -= patch.length) >= 0),
+  );
+  const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
+  return {
+    ...about,
+    files: listed.value.map((file, i) => ({ ...file, diff: kept.has(i) ? { patch: kept.get(i)! } : { omitted } })),
+  };
+}

@@ -1,0 +1,133 @@
+/** The tasks of a fleet's coding agents and their tickets, from what the fleet has committed. It needs neither a node nor the repository. */
+import type { work } from '../core/contracts/index.ts';
+import { SkeinError } from '../core/kernel/index.ts';
+import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
+import { failure } from '../platform/problem.ts';
+import type { CodingRequest } from './coding/contract.ts';
+import type { TaskState } from './coding/task-state.ts';
+import type { StoredFleet } from './deployment.ts';
+import { FROM_PERSON, Work, Worked } from './watch/messages.ts';
+import { taskKey } from './watch/observation.ts';
+import type { TicketState } from './watch/ticket-state.ts';
+
+export interface TicketSummary extends Pick<TicketState, 'card' | 'pull'> {
+  readonly id: string;
+  /** It is neither closed nor merged. */
+  readonly isOpen: boolean;
+}
+
+export interface TaskSummary {
+  readonly task: string;
+  readonly title: string;
+  /** That of its verdict, or `working`. */
+  readonly state: string;
+  readonly message: string;
+  readonly at: number;
+  readonly run: string;
+  readonly runId: string | null;
+  /** The version of the run that the verdict is for. */
+  readonly version: string | null;
+  readonly change: {
+    readonly commit: string;
+    readonly attempt: number;
+    readonly filesTotal: number;
+    readonly reasons: readonly work.ReviewReason[];
+  } | null;
+}
+
+export interface FleetTask {
+  readonly fleet: string;
+  readonly agent: string;
+  /** Null for a ticket that has not started. */
+  readonly work: TaskSummary | null;
+  readonly ticket: TicketSummary | null;
+}
+
+export interface FoundTask extends FleetTask {
+  readonly work: TaskSummary;
+  readonly stored: TaskState;
+}
+
+/** Reads one fleet repeatedly. A state can hold a whole diff, so it is loaded again only after it has changed. */
+export class FleetTaskReader {
+  /** By agent, and by the version of a state. */
+  readonly #summaries = new Map<string, Map<string, unknown>>();
+
+  async list(fleet: string, stored: StoredFleet): Promise<FleetTask[]> {
+    const tasks: FleetTask[] = [];
+    for (const agent of codingAgents(stored)) {
+      const tickets = await this.#tickets(stored);
+      for (const summary of await this.#summarise(stored, agent, summariseTask)) {
+        tasks.push({ fleet, agent, work: summary, ticket: tickets.get(summary.task) ?? null });
+        tickets.delete(summary.task);
+      }
+      for (const ticket of tickets.values())
+        if (ticket.card !== undefined && ticket.card.state !== 'ignored') tasks.push({ fleet, agent, work: null, ticket });
+    }
+    return tasks;
+  }
+
+  /** Throws `not-found`. */
+  async find(fleet: string, stored: StoredFleet, agent: string, task: string): Promise<FoundTask> {
+    const [found] = codingAgents(stored).includes(agent) ? await listStates(stored.source, agent, task) : [];
+    if (found === undefined)
+      throw new SkeinError('not-found', `the fleet ${fleet} has no task ${task} of a coding agent ${agent}`);
+    const state = (await found.load()) as TaskState;
+    return {
+      fleet,
+      agent,
+      work: summariseTask(state, task),
+      stored: state,
+      ticket: (await this.#tickets(stored)).get(task) ?? null,
+    };
+  }
+
+  /** By task. Only the fleet of `skein watch` has them. */
+  async #tickets(stored: StoredFleet): Promise<Map<string, TicketSummary>> {
+    const agent = stored.outline.agents.find(({ inputs }) => inputs?.includes(Worked.type));
+    const tickets = agent === undefined ? [] : await this.#summarise(stored, agent.name, summariseTicket);
+    return new Map(tickets.map((ticket) => [taskKey(ticket.id), ticket]));
+  }
+
+  async #summarise<T>({ source }: StoredFleet, agent: string, summarise: (state: never, key: string) => T): Promise<T[]> {
+    const [known, now] = [this.#summaries.get(agent), new Map<string, T>()];
+    const read = async (state: AgentState): Promise<T> =>
+      summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
+    for (const state of await listStates(source, agent))
+      now.set(state.version, (known?.get(state.version) as T | undefined) ?? (await read(state)));
+    this.#summaries.set(agent, now);
+    return [...now.values()];
+  }
+}
+
+/** The message by which a person continues a task, under the fleet's budget, policy and halts. A ticket gets the new verdict too. */
+export function continuation(
+  { agent, work: { task }, stored: { call }, ticket }: FoundTask,
+  action: Pick<CodingRequest, 'reply' | 'approve'>,
+): { readonly contract: string; readonly data: unknown; readonly user?: string } {
+  if (ticket?.isOpen === false)
+    throw failure('refused', `the ticket ${ticket.id} is closed or has lost its label`, 'reopen it first');
+  const request = { task, ...call?.terms, ...action };
+  if (ticket !== null) return { contract: Work.type, data: { ticket: ticket.id, key: FROM_PERSON, request } };
+  return { contract: `coding.intent.${agent}.v1`, data: request, ...(call?.user === undefined ? {} : { user: call.user }) };
+}
+
+function codingAgents({ outline }: StoredFleet): string[] {
+  return outline.agents.filter(({ name, offers }) => offers?.includes(`coding.intent.${name}.v1`)).map(({ name }) => name);
+}
+
+function summariseTask({ call, verdict, runId, change }: TaskState, key: string): TaskSummary {
+  const { state = 'working', message = '', run = '', version = null } = verdict ?? {};
+  const { task = key, title = task } = call?.terms ?? {};
+  const about = change && {
+    commit: change.commit,
+    attempt: change.attempt,
+    filesTotal: change.filesTotal,
+    reasons: change.reasons,
+  };
+  return { task, title, state, message, at: call?.at ?? 0, run, runId, version, change: about ?? null };
+}
+
+function summariseTicket({ card, pull, stoppedAt, mergedAt }: TicketState, id: string): TicketSummary {
+  return { id, ...(card && { card }), pull, isOpen: stoppedAt === null && mergedAt === null };
+}

@@ -1,0 +1,234 @@
+/** A change: its list of files, held ones first, and their diffs. Lines load as they come near the screen, and what is left out is named. */
+import { Exact } from '../components/exact.tsx';
+import {
+  Badge,
+  type Content,
+  Empty,
+  type Endpoint,
+  Load,
+  Pager,
+  plural,
+  type Schema,
+  useData,
+  useEffect,
+  usePaged,
+  useRef,
+  useState,
+  type View,
+  whole,
+} from '../ui.ts';
+import { type Draft, useDraft } from './review-drafts.ts';
+import { DiffTable } from './review-lines.tsx';
+import { ReplyButton } from './review-reply.tsx';
+import type { TaskName } from './runs-labels.tsx';
+
+const FILES_PER_PAGE = 300;
+/** Files load at once up to about this many lines, so that the browser's search covers a small change. */
+const EAGER_LINES = 500;
+const CONTEXT_LINES = 20;
+const LAYOUT_KEY = 'skein-diff-layout';
+
+type File = Schema<'ChangedFile'>;
+
+interface DiffProps {
+  /** The task that gets the comments. */
+  readonly task: TaskName;
+  readonly files: Endpoint<Schema<'ChangedFiles'>>;
+  readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
+  readonly hasWholeFiles?: true;
+  /** Gets the change that is on screen. */
+  readonly actions: (shown: Schema<'ChangedFiles'>) => Content;
+}
+
+interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
+  readonly file: File;
+  readonly change: string;
+  readonly draft: Draft;
+  readonly isSplit: boolean;
+  readonly isEager: boolean;
+}
+
+export function Diff({ task, files: source, actions, ...rest }: DiffProps): View {
+  const files = usePaged(source, { param: 'files', limit: FILES_PER_PAGE });
+  const draft = useDraft(task);
+  const [isSplit, setSplit] = useSplit();
+  const show = (shown: Schema<'ChangedFiles'>): View => {
+    const { items, change, total } = shown;
+    let lines = 0;
+    const section = (file: File, i: number): View => {
+      const isEager = lines < EAGER_LINES;
+      lines += file.added + file.removed + CONTEXT_LINES;
+      return <FileDiff key={`${change} ${file.path}`} id={`file-${i}`} {...{ ...rest, file, change, draft, isSplit, isEager }} />;
+    };
+    return (
+      <div>
+        <div class="panel-head diff-bar">
+          <div class="row">
+            <span>
+              <b>
+                {items.length < total && `${whole(items.length)} of `}
+                {plural(total, 'file')}
+              </b>{' '}
+              in <code>{change.slice(0, 12)}</code>
+            </span>
+            <Size {...shown} />
+            <div class="diff-layout" role="group" aria-label="Layout">
+              <button type="button" aria-pressed={!isSplit} onClick={() => setSplit(false)}>
+                Unified
+              </button>
+              <button type="button" aria-pressed={isSplit} onClick={() => setSplit(true)}>
+                Split
+              </button>
+            </div>
+          </div>
+          <div class="row">
+            <ReplyButton task={task} forComments />
+            {actions(shown)}
+          </div>
+        </div>
+        {total === 0 ? (
+          <Empty title="No file was changed" />
+        ) : (
+          <div class="diff-body">
+            <FileList files={items} />
+            <div class="stack">{items.map(section)}</div>
+          </div>
+        )}
+      </div>
+    );
+  };
+  return (
+    <>
+      <Load of={files}>{show}</Load>
+      <Pager of={files} />
+    </>
+  );
+}
+
+function useSplit(): [boolean, (isSplit: boolean) => void] {
+  const remember = (layout?: string): string | null => {
+    try {
+      if (layout !== undefined) localStorage.setItem(LAYOUT_KEY, layout);
+      return localStorage.getItem(LAYOUT_KEY);
+    } catch {
+      return layout ?? null; // storage is disabled
+    }
+  };
+  const [layout, setLayout] = useState(remember);
+  return [layout === 'split', (isSplit) => setLayout(remember(isSplit ? 'split' : 'unified'))];
+}
+
+function Size({ added, removed }: Pick<File, 'added' | 'removed'>): View {
+  return (
+    <span class="diff-size">
+      {added > 0 && <span class="ansi-green">+{whole(added)}</span>}{' '}
+      {removed > 0 && <span class="ansi-red">−{whole(removed)}</span>}
+    </span>
+  );
+}
+
+function FileList({ files }: { readonly files: readonly File[] }): View {
+  const [filter, setFilter] = useState('');
+  const jump = (i: number): void => {
+    const section = document.querySelector<HTMLDetailsElement>(`#file-${i}`)!;
+    section.open = true;
+    section.scrollIntoView();
+    section.querySelector('summary')!.focus({ preventScroll: true });
+  };
+  const entry = (file: File, i: number): Content => {
+    const cut = file.path.lastIndexOf('/') + 1;
+    return (
+      file.path.toLowerCase().includes(filter.toLowerCase()) && (
+        <button key={i} type="button" onClick={() => jump(i)}>
+          <span>
+            <span class="dim">
+              <Exact text={file.path.slice(0, cut)} />
+            </span>
+            <wbr />
+            <Exact text={file.path.slice(cut)} />
+          </span>
+          {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
+          <Size {...file} />
+        </button>
+      )
+    );
+  };
+  return (
+    <nav class="diff-files" aria-label="Changed files">
+      <input
+        type="search"
+        aria-label="Find a file"
+        placeholder="Find a file"
+        onInput={(event) => setFilter(event.currentTarget.value)}
+      />
+      {files.map(entry)}
+    </nav>
+  );
+}
+
+function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
+  const { file, hasWholeFiles } = props;
+  const { from, status, modes, binary, heldFor } = file;
+  const [isWhole, setWhole] = useState(false);
+  const hasNewMode = modes[0] !== modes[1] && !modes.includes('000000');
+  const mode = hasNewMode
+    ? `mode ${modes.join(' → ')}`
+    : { 100755: 'executable', 120000: 'symbolic link', 160000: 'submodule' }[modes[1]!];
+  return (
+    <details id={id} class="diff-file" open>
+      <summary>
+        <b class="mono">
+          <Exact text={file.path} />
+        </b>{' '}
+        <span class="dim">
+          <Exact text={[from === null ? status : `renamed from ${from}`, mode].filter(Boolean).join(' · ')} />
+        </span>{' '}
+        <Size {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}
+      </summary>
+      <Part key={isWhole} {...props} isWhole={isWhole} cursor={null} />
+      {hasWholeFiles && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
+        <button type="button" class="diff-expand" onClick={() => setWhole(!isWhole)}>
+          {isWhole ? 'Show only the changes' : 'Show the whole file'}
+        </button>
+      )}
+    </details>
+  );
+}
+
+function Part(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
+  const { file, change, diffOf, cursor, isWhole } = props;
+  const [isWanted, setWanted] = useState(props.isEager);
+  const found = useData(isWanted ? diffOf({ path: file.path, cursor, whole: isWhole }) : null);
+  const space = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setWanted(true), {
+      rootMargin: '0px 0px 1500px',
+    });
+    if (space.current !== null) observer.observe(space.current);
+    return () => observer.disconnect();
+  }, []);
+  if (found.state === 'loading')
+    return (
+      <div ref={space} class="diff-space" style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}>
+        <button type="button" class="diff-expand" onClick={() => setWanted(true)}>
+          {isWanted ? 'Loading…' : 'Show more lines'}
+        </button>
+      </div>
+    );
+  const show = ({ items, next, omitted }: Schema<'FileDiff'>): View => {
+    if (omitted !== null)
+      return (
+        <p>
+          Not shown: {omitted}. See <code>git show {change.slice(0, 12)}</code>
+        </p>
+      );
+    if (items.length === 0) return <p class="dim">No line changed.</p>;
+    return (
+      <>
+        <DiffTable {...props} path={file.path} hunks={items} />
+        {next !== null && <Part {...props} isEager={false} cursor={next} />}
+      </>
+    );
+  };
+  return <Load of={found}>{show}</Load>;
+}

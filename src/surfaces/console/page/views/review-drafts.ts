@@ -1,0 +1,79 @@
+/** A reply that has not been sent. The browser stores every keystroke, so it survives a reload and is shared between tabs. */
+import { Store } from '../store.ts';
+import { type Schema, toast, useSession } from '../ui.ts';
+import { type TaskName, taskHref } from './runs-labels.tsx';
+
+export interface DraftComment extends Required<Schema<'LineComment'>> {
+  /** The commit whose diff it was written on. */
+  readonly change: string;
+}
+
+interface Contents {
+  /** Changes with each edit. Sending the same draft again, after a lost answer, has no effect. */
+  readonly id: string;
+  readonly text: string;
+  readonly comments: readonly DraftComment[];
+}
+
+const EMPTY: Contents = { id: '', text: '', comments: [] };
+const drafts = new Map<string, Draft>();
+addEventListener('storage', ({ key }) => drafts.get(key ?? '')?.set(read(key!)));
+
+export function useDraft(task: TaskName): Draft {
+  const { home, person } = useSession();
+  const key = `skein-draft ${JSON.stringify([home, person.name, taskHref(task)])}`;
+  if (!drafts.has(key)) drafts.set(key, new Draft(key));
+  return drafts.get(key)!;
+}
+
+export const anchorOf = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
+  `${change} ${side} ${line} ${path}`;
+
+export class Draft extends Store<Contents> {
+  readonly #key: string;
+  /** The anchor of the comment that takes the focus when it is drawn. */
+  opened = '';
+
+  constructor(key: string) {
+    super(read(key));
+    this.#key = key;
+  }
+
+  edit(changes: Partial<Contents>): void {
+    const next = { ...this.value, ...changes, id: crypto.getRandomValues(new Uint32Array(4)).join('-') };
+    this.set(next);
+    try {
+      if (next.text === '' && next.comments.length === 0) localStorage.removeItem(this.#key);
+      else localStorage.setItem(this.#key, JSON.stringify(next));
+    } catch {
+      toast('The browser cannot store your draft, so a reload would lose it.', 'bad');
+    }
+  }
+
+  open(comment: DraftComment): void {
+    this.opened = anchorOf(comment);
+    const { comments } = this.value;
+    this.edit({ comments: comments.some((one) => anchorOf(one) === this.opened) ? comments : [...comments, comment] });
+  }
+
+  /** Null deletes the comment. */
+  write(anchor: string, text: string | null): void {
+    this.edit({
+      comments: this.value.comments.flatMap((one) => (anchorOf(one) === anchor ? (text === null ? [] : { ...one, text }) : one)),
+    });
+  }
+
+  /** Keeps what was written while `sent` was on its way. */
+  clear(sent: Contents): void {
+    const { text, comments } = this.value;
+    this.edit({ text: text === sent.text ? '' : text, comments: comments.filter((one) => !sent.comments.includes(one)) });
+  }
+}
+
+function read(key: string): Contents {
+  try {
+    return { ...EMPTY, ...(JSON.parse(localStorage.getItem(key) ?? '{}') as Partial<Contents>) };
+  } catch {
+    return EMPTY;
+  }
+}

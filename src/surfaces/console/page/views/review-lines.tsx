@@ -1,0 +1,140 @@
+/** The lines of a diff, unified or split, with syntax and word highlighting. A line's number opens a comment. */
+import { markInvisible } from '../components/exact.tsx';
+import type { Token } from '../components/grammars.ts';
+import { type Highlighter, useHighlighter } from '../components/highlight.ts';
+import { useStore } from '../store.ts';
+import { type Content, type Schema, useMemo, type View, visible } from '../ui.ts';
+import { anchorOf, type Draft } from './review-drafts.ts';
+import { CommentEditor } from './review-reply.tsx';
+
+const SIDES = ['before', 'after'] as const;
+const QUOTE_CHARS = 200;
+
+type Side = (typeof SIDES)[number];
+type Row = Schema<'DiffRow'>;
+type Line = Schema<'DiffLine'>;
+type Tokens = ReadonlyMap<Line, readonly Token[]>;
+
+interface Props {
+  readonly hunks: readonly Schema<'DiffHunk'>[];
+  readonly path: string;
+  readonly change: string;
+  readonly draft: Draft;
+  readonly isSplit: boolean;
+}
+
+export function DiffTable(props: Props): View {
+  const { hunks, path, change, draft, isSplit } = props;
+  const highlight = useHighlighter(path.split(/[./]/).at(-1)!.toLowerCase());
+  const tokens = useMemo(() => tokenizeHunks(hunks, highlight), [hunks, highlight]);
+  const anchors = useStore(draft)
+    .comments.filter((one) => one.path === path && one.change === change)
+    .map(anchorOf);
+  // Typing a comment must not draw the lines again.
+  return useMemo(
+    () => (
+      <table class="diff-lines">
+        <colgroup>
+          <col class="diff-numbers" />
+          {isSplit && <col />}
+          <col class="diff-numbers" />
+          <col />
+        </colgroup>
+        {hunks.map(({ head, rows }) => (
+          <tbody>
+            <tr>
+              <th colspan={isSplit ? 4 : 3} scope="rowgroup">
+                {markInvisible(head)}
+              </th>
+            </tr>
+            {(isSplit ? rows : unify(rows)).map((row) => drawRow(row, props, tokens, anchors))}
+          </tbody>
+        ))}
+      </table>
+    ),
+    [tokens, isSplit, draft, anchors.join('\n')],
+  );
+}
+
+const lineText = ({ parts }: Line): string => parts.map(({ text }) => text).join('');
+
+/** Each side of a hunk is highlighted as a whole, because comments and strings span lines. */
+function tokenizeHunks(hunks: Props['hunks'], highlight: Highlighter): Tokens {
+  const sides = hunks.flatMap(({ rows }) => SIDES.map((side) => rows.flatMap((row) => row[side] ?? [])));
+  return new Map(sides.flatMap((lines) => highlight(lines.map(lineText)).map((tokens, i) => [lines[i]!, tokens] as const)));
+}
+
+/** An edited line follows its old version. Other removed lines come before the added ones. */
+function unify(rows: readonly Row[]): Row[] {
+  const [unified, added]: [Row[], Row[]] = [[], []];
+  for (const row of rows) {
+    const isEdit = SIDES.some((side) => row[side]?.parts.some(({ differs }) => differs));
+    if (row.same || isEdit) unified.push(...added.splice(0));
+    if (row.before !== null) unified.push(row.same ? row : { ...row, after: null });
+    if (row.after !== null && !row.same) (isEdit ? unified : added).push({ ...row, before: null });
+  }
+  return [...unified, ...added];
+}
+
+function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Tokens, anchors: readonly string[]): Content {
+  const main = row.after === null ? 'before' : 'after';
+  const place = (side: Side) => ({ change, path, side, line: row[side]!.number });
+  const tint = (side: Side): string => (row.same ? '' : row[side] === null ? 'diff-none' : `diff-${side}`);
+  const open = (side: Side): void => {
+    const text = lineText(row[side]!).trim();
+    const quote = text.length > QUOTE_CHARS ? `${text.slice(0, QUOTE_CHARS)}…` : text;
+    draft.open({ ...place(side), quote: visible(quote), text: '' });
+  };
+  const number = (side: Side): View => {
+    const line = row[side]?.number;
+    const label = `Comment on ${row.same ? '' : side === 'before' ? 'removed ' : 'added '}line ${line}`;
+    return (
+      <td class={`diff-number ${tint(isSplit ? side : main)}`}>
+        {line === undefined || (row.same && side === 'before') ? (
+          line
+        ) : (
+          <button type="button" aria-label={label} onClick={() => open(side)}>
+            {line}
+          </button>
+        )}
+      </td>
+    );
+  };
+  const code = (side: Side): View => (
+    <td class={`diff-code ${tint(side)}`}>{row[side] && drawLine(row[side], side, tokens.get(row[side])!)}</td>
+  );
+  const editors = SIDES.map((side) => {
+    const anchor = row[side] === null ? '' : anchorOf(place(side));
+    return anchors.includes(anchor) && <CommentEditor draft={draft} anchor={anchor} />;
+  });
+  return [
+    <tr>
+      {number('before')}
+      {isSplit && code('before')}
+      {number('after')}
+      {code(isSplit ? 'after' : main)}
+    </tr>,
+    editors.some(Boolean) && (
+      <tr class="diff-thread">
+        {isSplit ? editors.map((editor) => <td colspan={2}>{editor}</td>) : <td colspan={3}>{editors}</td>}
+      </tr>
+    ),
+  ];
+}
+
+/** Cuts the tokens at the borders of the changed words. */
+function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Content {
+  const Mark = side === 'before' ? 'del' : 'ins';
+  let [index, offset] = [0, 0];
+  return parts.map(({ text, differs }) => {
+    const pieces: Content[] = [];
+    for (let left = text.length; left > 0;) {
+      const token = tokens[index]!;
+      const piece = token.text.slice(offset, offset + left);
+      pieces.push(token.kind === undefined ? markInvisible(piece) : <span class={token.kind}>{markInvisible(piece)}</span>);
+      [left, offset] = [left - piece.length, offset + piece.length];
+      if (offset === token.text.length) [index, offset] = [index + 1, 0];
+    }
+    return differs ? <Mark>{pieces}</Mark> : pieces;
+  });
+}

@@ -1,0 +1,225 @@
+/** Talking to a task's agent: the conversation, line comments, and the form that sends them as one reply. */
+import { useLayoutEffect } from 'preact/hooks';
+import { Dialog } from '../components/dialog.tsx';
+import { Exact } from '../components/exact.tsx';
+import { useStore } from '../store.ts';
+import {
+  Badge,
+  type Content,
+  endpoint,
+  Failure,
+  link,
+  Markdown,
+  navigate,
+  Notice,
+  Panel,
+  path,
+  plural,
+  post,
+  Time,
+  toast,
+  useAction,
+  useData,
+  useRef,
+  useRefusal,
+  useState,
+  type View,
+  visible,
+} from '../ui.ts';
+import { anchorOf, type Draft, useDraft } from './review-drafts.ts';
+import { type TaskName, taskHref } from './runs-labels.tsx';
+import './review.css';
+
+const OUTCOME_MS = 2000;
+
+/** The task that continues, and in a fleet the message that was sent to it. */
+export type OnSent = (task: TaskName, message?: string) => void;
+
+/** Leads to the page on which the agent's next change appears. */
+export const follow: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
+
+export function Conversation(props: {
+  readonly task: TaskName;
+  readonly messages: readonly { readonly by: string; readonly text: string; readonly at?: string }[];
+  readonly isAsked: boolean;
+}): View | null {
+  const written = props.messages.filter(({ text }) => text !== '');
+  if (written.length === 0 && !props.isAsked) return null;
+  return (
+    <Panel title="Conversation">
+      {written.map(({ by, text, at }) => (
+        <div class="review-message">
+          <div class="row">
+            <b>{visible(by)}</b>
+            {at !== undefined && (
+              <span class="dim">
+                <Time at={at} />
+              </span>
+            )}
+          </div>
+          <Markdown text={text} />
+        </div>
+      ))}
+      {props.isAsked && <ReplyForm task={props.task} label="Your answer" onSent={follow} />}
+    </Panel>
+  );
+}
+
+/** With `forComments`, it is there only while the draft has line comments. */
+export function ReplyButton({ task, forComments }: { readonly task: TaskName; readonly forComments?: true }): View {
+  const count = useStore(useDraft(task)).comments.filter(({ text }) => text.trim() !== '').length;
+  const [isOpen, setOpen] = useState(false);
+  const close = (): void => setOpen(false);
+  return (
+    <>
+      {(forComments !== true || count > 0) && (
+        <button type="button" class={`button ${forComments ? 'primary' : ''}`} onClick={() => setOpen(true)}>
+          {forComments ? `Send ${plural(count, 'comment')}…` : 'Reply…'}
+        </button>
+      )}
+      {isOpen && (
+        <Dialog title={`Reply to ${visible(task.task)}`} onClose={close}>
+          <p>
+            The agent continues from its change, within the limits of its {'run' in task ? 'run' : 'fleet'}. A held change is
+            withdrawn.
+          </p>
+          <ReplyForm task={task} label="Message" onSent={(...sent) => (close(), follow(...sent))}>
+            <button type="button" class="button" onClick={close}>
+              Close
+            </button>
+          </ReplyForm>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+export function ReplyForm(props: {
+  readonly task: TaskName;
+  readonly label: string;
+  readonly onSent: OnSent;
+  readonly children?: Content;
+}): View {
+  const { task, label, onSent, children } = props;
+  const draft = useDraft(task);
+  const { text, comments } = useStore(draft);
+  const refusal = useRefusal('operator');
+  const { isPending, problem, start } = useAction();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    if (refusal === '') void start(() => send(task, draft, onSent));
+    else toast(refusal, 'idle');
+  };
+  return (
+    <form
+      class="review-reply"
+      onSubmit={submit}
+      onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && event.currentTarget.requestSubmit()}
+    >
+      <label class="field">
+        {label}
+        {comments.length > 0 && ' (optional)'}
+        <textarea
+          rows={3}
+          value={text}
+          required={comments.length === 0}
+          onInput={(event) => draft.edit({ text: event.currentTarget.value })}
+        />
+      </label>
+      {comments.map(anchorOf).map((anchor) => (
+        <CommentEditor key={anchor} draft={draft} anchor={anchor} withQuote />
+      ))}
+      {problem !== null && <Failure problem={problem} />}
+      <div class="row end">
+        {children}
+        <button
+          type="submit"
+          class="button primary"
+          title={refusal || 'Ctrl+Enter'}
+          aria-disabled={refusal !== ''}
+          aria-busy={isPending}
+        >
+          Send
+        </button>
+      </div>
+    </form>
+  );
+}
+
+async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void> {
+  const sent = draft.value;
+  const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
+  const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
+  if (body.text === undefined && comments.length === 0) throw new Error('Write a message or a comment first.');
+  const [next, message]: Parameters<OnSent> =
+    'run' in task
+      ? [{ ...task, task: (await post('/runs/{run}/tasks/{task}/reply', task, body)).task.id }]
+      : [task, (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id];
+  draft.clear(sent);
+  toast(
+    <>
+      Sent to <a href={taskHref(next, { sent: message })}>{visible(next.task)}</a>
+    </>,
+  );
+  onSent(next, message);
+}
+
+export function CommentEditor({
+  draft,
+  anchor,
+  withQuote,
+}: {
+  readonly draft: Draft;
+  readonly anchor: string;
+  readonly withQuote?: true;
+}): View | null {
+  const comment = useStore(draft).comments.find((one) => anchorOf(one) === anchor);
+  const input = useRef<HTMLTextAreaElement>(null);
+  useLayoutEffect(() => {
+    if (draft.opened !== anchor) return;
+    draft.opened = '';
+    input.current?.focus();
+  });
+  if (comment === undefined) return null;
+  const { side, line, quote, text } = comment;
+  const place = `${visible(comment.path)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
+  return (
+    <div class="review-comment">
+      <div class="row">
+        <Badge tone="busy">Draft</Badge>
+        <span class="dim">{place}</span>
+        <button type="button" class="more" onClick={() => draft.write(anchor, null)}>
+          Delete
+        </button>
+      </div>
+      {withQuote && (
+        <code>
+          <Exact text={quote} />
+        </code>
+      )}
+      <textarea
+        ref={input}
+        rows={2}
+        aria-label={`Your comment on ${place}`}
+        placeholder="What should the agent change?"
+        value={text}
+        onInput={(event) => draft.write(anchor, event.currentTarget.value)}
+      />
+    </div>
+  );
+}
+
+/** What has become of a reply or an approval in a fleet, where a budget, a policy or a halt can hold it up. */
+export function SentNotice({ fleet, id }: { readonly fleet: string; readonly id: string }): View | null {
+  const { data, problem } = useData(endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }), OUTCOME_MS);
+  if (data?.state === 'completed') return null;
+  const failure = data?.error?.message ?? problem?.detail;
+  return (
+    <Notice tone={failure === undefined ? 'busy' : 'bad'}>
+      {failure === undefined ? 'The fleet has your message, and has not finished it yet.' : visible(failure)}{' '}
+      <a class="button" href={link(path`/fleets/${fleet}/messages/${id}`)}>
+        Show its timeline
+      </a>
+    </Notice>
+  );
+}

@@ -1,0 +1,105 @@
+/** Tasks in columns by state, with their tickets and pull requests. */
+import {
+  Badge,
+  type Content,
+  Empty,
+  endpoint,
+  link,
+  linkHere,
+  Load,
+  Notice,
+  Pager,
+  path,
+  type Schema,
+  Search,
+  Time,
+  type Tone,
+  usePaged,
+  useQuery,
+  type View,
+  visible,
+  whole,
+} from '../ui.ts';
+import { badge, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
+
+type Card = Schema<'BoardCard'>;
+
+const CARDS_PER_COLUMN = 20;
+const DETAIL_CHARS = 140;
+const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
+  ['queued', 'Queued', 'idle'],
+  ['working', 'In progress', 'busy'],
+  ['needs-you', 'Needs you', 'review'],
+  ['not-done', 'Not done', 'bad'],
+  ['done', 'Done', 'ok'],
+];
+
+/** Without `run`, of all runs and fleets. */
+export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
+  const { column: only, q: search } = useQuery();
+  const board = usePaged(endpoint('/board', { run, column: only, search }), {
+    pace: 'live',
+    limit: only === undefined ? CARDS_PER_COLUMN : undefined,
+  });
+  const draw = ({ items, counts }: Schema<'Board'>): View => (
+    <div class="board">
+      {COLUMNS.filter(([id]) => id === (only ?? id)).map(([id, label, tone]) => (
+        <section key={id} class={`board-column tone-${tone}`} aria-label={label}>
+          <h2>
+            <a href={linkHere({ column: id })}>
+              {label} <span class="dim">{whole(counts[id])}</span>
+            </a>
+          </h2>
+          {items.filter(({ column }) => column === id).map((card) => drawCard(card, run === undefined))}
+          {only === undefined && counts[id] > CARDS_PER_COLUMN && (
+            <a href={linkHere({ column: id })}>Show all {whole(counts[id])}</a>
+          )}
+        </section>
+      ))}
+    </div>
+  );
+  return (
+    <>
+      <div class="row">
+        <Search label="Search tasks" />
+        {only !== undefined && (
+          <a class="button" href={linkHere({ column: null })}>
+            Show all columns
+          </a>
+        )}
+      </div>
+      {board.data?.unreadable.map((text) => (
+        <Notice tone="bad">{visible(text)}</Notice>
+      ))}
+      <Load of={board} empty={(only ?? search) === undefined ? empty : <Empty title="No tasks to show" />}>
+        {draw}
+      </Load>
+      <Pager of={board} />
+    </>
+  );
+}
+
+function drawCard(
+  { run, fleet, agent, task, title, state, detail, since, ticket, pullRequest, landedOn }: Card,
+  withRun: boolean,
+): View {
+  const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
+  const isCut = href !== null && detail.length > DETAIL_CHARS; // the task's page has all of it
+  return (
+    <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
+      <h3>{href === null ? visible(title) : <a href={href}>{visible(title)}</a>}</h3>
+      {detail !== '' && <p>{visible(isCut ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>}
+      <div class="row">
+        {landedOn === null ? badge(state) : <Badge tone="ok">landed on {visible(landedOn)}</Badge>}
+        {ticketLink(ticket)}
+        {pullRequestLink(pullRequest)}
+      </div>
+      <div class="row dim">
+        {withRun &&
+          (run === null ? <a href={link(path`/fleets/${fleet!}`)}>{fleet}</a> : <a href={link(path`/runs/${run}`)}>Run {run}</a>)}
+        {agent !== '' && <span>{agent}</span>}
+        <Time at={since} />
+      </div>
+    </article>
+  );
+}

@@ -1,0 +1,117 @@
+/** The task of a fleet's coding agent: its conversation and its latest change, wherever its run is. */
+import {
+  Action,
+  Clipped,
+  Empty,
+  endpoint,
+  Facts,
+  link,
+  Load,
+  Markdown,
+  Notice,
+  PageHeader,
+  path,
+  post,
+  type Schema,
+  useLive,
+  type View,
+  type ViewProps,
+  visible,
+} from '../ui.ts';
+import { Diff } from './review-diff.tsx';
+import { Conversation, follow, ReplyButton, SentNotice } from './review-reply.tsx';
+import { type Reviewed, WhatIsApproved } from './runs-actions.tsx';
+import { badge, formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, toneOf } from './runs-labels.tsx';
+
+type Name = Schema<'FleetTaskName'>;
+
+const ROUTE = '/fleets/{fleet}/coding-agents/{agent}/tasks/{task}';
+
+export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof Name>): View {
+  const found = useLive(endpoint(ROUTE, name));
+  const { title = name.task, state, correlation, local } = found.data ?? {};
+  return (
+    <>
+      <PageHeader
+        title={visible(title)}
+        trail={[['Runs', link('/runs')]]}
+        status={state && badge(state)}
+        lede={
+          <>
+            Task <code>{visible(name.task)}</code> of {name.fleet}/{name.agent}
+          </>
+        }
+      >
+        {correlation != null && (
+          <a class="button" href={link(path`/fleets/${name.fleet}/messages/${correlation}`)}>
+            Timeline
+          </a>
+        )}
+        {local != null && (
+          <a class="button" href={taskHref(local, { tab: 'transcript' })}>
+            Attempts and transcript
+          </a>
+        )}
+        <ReplyButton task={name} />
+      </PageHeader>
+      {sent !== undefined && <SentNotice fleet={name.fleet} id={sent} />}
+      <Load of={found}>{(task) => drawTask(name, task)}</Load>
+    </>
+  );
+}
+
+function drawTask(name: Name, task: Schema<'FleetTask'>): View {
+  const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
+  const facts = {
+    Instructions: text && (
+      <span class="runs-text">
+        <Clipped text={text} chars={600} />
+      </span>
+    ),
+    Links: ticket && (
+      <div class="row">
+        {ticketLink(ticket)}
+        {pullRequestLink(pullRequest)}
+      </div>
+    ),
+    Branch: branch && <code>{visible(branch)}</code>,
+    Evidence: visible(task.completion),
+    Cost: formatCost(task.cost),
+  };
+  return (
+    <>
+      {state === 'held' ? (
+        <Notice tone="review">
+          <b>A person must review this change</b>
+          <ReviewReasons reasons={needsReview} />
+        </Notice>
+      ) : (
+        state !== 'needs-input' &&
+        message !== '' && (
+          <Notice tone={toneOf(state)}>
+            <Markdown text={message} />
+          </Notice>
+        )
+      )}
+      <Facts of={facts} />
+      <Conversation task={name} messages={task.messages} isAsked={state === 'needs-input'} />
+      {state === 'working' && <Empty title="The task is in progress">Its diff appears here when the agent has finished.</Empty>}
+      {change !== null && (
+        <Diff
+          key={`${change} ${state}`}
+          task={name}
+          files={endpoint(`${ROUTE}/changes/{change}/files`, { ...name, change, heldFirst: state === 'held' })}
+          diffOf={(query) => endpoint(`${ROUTE}/changes/{change}/diff`, { ...name, change, ...query })}
+          actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} />}
+        />
+      )}
+    </>
+  );
+}
+
+function Approve({ name, ...reviewed }: Reviewed & { readonly name: Name }): View {
+  const approve = async (): Promise<void> =>
+    follow(name, (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id);
+  const confirm = { title: `Approve ${visible(name.task)}?`, body: <WhatIsApproved {...reviewed} /> };
+  return <Action label="Approve…" role="approver" kind="primary" confirm={confirm} run={approve} done="The approval was sent" />;
+}

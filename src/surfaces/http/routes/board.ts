@@ -1,0 +1,163 @@
+/** The tasks of all runs and of all fleets' coding agents by state, with their tickets and pull requests. */
+import type { Static } from 'typebox';
+import { Type } from '../../../core/protocol/index.ts';
+import type { Delivered } from '../../../features/run/index.ts';
+import type { FleetTask } from '../../../operations/index.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ApiContext } from '../context.ts';
+import { Page, PAGE, paginate } from '../pagination.ts';
+import { type Route, route } from '../route.ts';
+import { type AllTasks, readAllTasks } from './fleet-tasks-data.ts';
+import { Unreadable } from './inbox-sources.ts';
+import { deliveriesOf, type Digest, findRun, OF_RUN, readerOf } from './runs-data.ts';
+import { ColumnCounts, COLUMNS, orNull, Text, Ticket } from './runs-schemas.ts';
+
+type Column = (typeof COLUMNS)[number];
+
+/** The states of tasks and tickets. Any other is `working`. */
+const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
+  queued: ['waiting', 'ready', 'blocked'],
+  'needs-you': ['needs-input', 'held', 'needs-description', 'paused', 'in-review'],
+  'not-done': ['open', 'not-done', 'failed', 'unusable', 'cancelled', 'declined', 'stopped', 'interrupted'],
+  done: ['landed', 'merged'],
+};
+/** These states of a ticket only repeat the verdict of its task, which is newer. */
+const FROM_VERDICT: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
+
+const Card = Type.Object(
+  {
+    column: Type.Enum([...COLUMNS]),
+    state: Type.String({ description: 'Of the task, or of its ticket' }),
+    run: orNull(Type.String({ description: 'Null for the task of a fleet' })),
+    fleet: orNull(Text),
+    agent: Text,
+    task: orNull(Type.String({ description: 'Null for a ticket that has not started' })),
+    title: Text,
+    detail: Text,
+    since: Text,
+    ticket: orNull(Ticket),
+    pullRequest: orNull(Text),
+    landedOn: orNull(Type.String({ description: "The branch that is checked out, if it has the task's commit" })),
+  },
+  { title: 'BoardCard' },
+);
+
+type Entry = Omit<Static<typeof Card>, 'since'> & {
+  readonly at: number;
+  readonly of?: { readonly row: Digest['row']; readonly follows: string | undefined };
+};
+
+export const BOARD_ROUTES: readonly Route[] = [
+  route({
+    id: 'getBoard',
+    method: 'GET',
+    path: '/board',
+    summary: "List the tasks of runs and of fleets' coding agents by state, the most recent first",
+    role: 'viewer',
+    live: 1000,
+    query: Type.Object({
+      ...PAGE,
+      column: Type.Optional(
+        Type.Enum([...COLUMNS], { description: 'Pages through one column. Otherwise `limit` applies to each' }),
+      ),
+      run: Type.Optional(OF_RUN.run),
+      search: Type.Optional(Type.String({ description: 'Part of the id or title of a task, or of the id of a ticket' })),
+    }),
+    response: Type.Object(
+      {
+        ...Page(Card).properties,
+        counts: ColumnCounts,
+        unreadable: Unreadable,
+      },
+      { title: 'Board' },
+    ),
+    async handle({ context, query }) {
+      const { runs, ofFleets, unreadable } = await (query.run === undefined
+        ? readAllTasks(context)
+        : readRun(context, query.run));
+      const search = query.search?.toLowerCase() ?? '';
+      const matching = [...runs.flatMap(entriesOfRun), ...ofFleets.map(entryOfFleet)].filter(({ task, title, ticket }) =>
+        `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
+      );
+      const columns = Object.groupBy(matching, ({ column }) => column);
+      const pages = (query.column === undefined ? COLUMNS : [query.column]).map((column) =>
+        paginate(columns[column] ?? [], query, ({ at, run, fleet, agent, task, ticket }) => [
+          -at,
+          run ?? `${fleet}/${agent}`,
+          task ?? ticket!.id,
+        ]),
+      );
+      return {
+        items: await withDeliveries(
+          context,
+          pages.flatMap(({ items }) => items),
+        ),
+        next: query.column === undefined ? null : pages[0]!.next,
+        counts: countColumns(matching.map(({ state }) => state)),
+        unreadable,
+      };
+    },
+  }),
+];
+
+export function countColumns(states: readonly string[]): Record<string, number> {
+  const columns = Object.groupBy(states, columnOf);
+  return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
+}
+
+/** No task is in progress in a run that has stopped. */
+export function stateIn(phase: string, state: string): string {
+  return (phase === 'interrupted' || phase === 'stopped') && columnOf(state) === 'working' ? phase : state;
+}
+
+async function readRun(context: ApiContext, run: string): Promise<AllTasks> {
+  await findRun(context, run);
+  return { runs: await (await readerOf(context))!.digests([run]), ofFleets: [], unreadable: [] };
+}
+
+function columnOf(state: string): Column {
+  return COLUMNS.find((column) => STATES[column]?.includes(state)) ?? 'working';
+}
+
+function entriesOfRun({ row, tasks }: Digest): Entry[] {
+  return tasks.map(({ id, follows, ...task }) => {
+    const state = stateIn(row.phase, task.state);
+    const links = { fleet: null, ticket: null, pullRequest: null, landedOn: null };
+    return { ...task, ...links, state, column: columnOf(state), run: row.run, task: id, of: { row, follows } };
+  });
+}
+
+function entryOfFleet({ fleet, agent, work, ticket }: FleetTask): Entry {
+  const card = ticket?.card;
+  const isNewer =
+    work !== null &&
+    (card === undefined || FROM_VERDICT.has(card.state) || (card.state === 'in-review' && work.state !== 'landed'));
+  const [state, detail] = isNewer ? [work.state, work.message] : [card!.state, card!.summary];
+  return {
+    column: columnOf(state),
+    state,
+    run: null,
+    fleet,
+    agent,
+    task: work?.task ?? null,
+    title: card?.title || (work?.title ?? `Ticket ${ticket!.id}`),
+    detail,
+    at: Math.max(work?.at ?? 0, card?.at ?? 0),
+    ticket: ticket && { id: ticket.id, url: card?.url ?? '' },
+    pullRequest: ticket?.pull?.url ?? null,
+    landedOn: null,
+  };
+}
+
+/** Looks only at the runs of the cards that are shown. */
+async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
+  const runs = new Map<string, Delivered>();
+  for (const row of new Set(entries.flatMap(({ of }) => of?.row ?? [])))
+    runs.set(row.run, await (await deliveriesOf(context)).read(row));
+  return entries.map(({ at, of, ...card }) => {
+    if (of === undefined) return { ...card, since: iso(at) };
+    const delivered = runs.get(of.row.run)!;
+    const landedOn = delivered.landing?.tasks.has(card.task!) === true ? delivered.landing.branch : null;
+    return { ...card, since: iso(at), landedOn, pullRequest: delivered.pullRequestOf(card.task!, of.follows) };
+  });
+}

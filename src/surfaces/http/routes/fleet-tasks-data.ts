@@ -1,0 +1,62 @@
+/** The tasks of fleets beside the runs of the repository. The run of a fleet's task may be here too, and is then listed only once. */
+import type { Static } from 'typebox';
+import { storeVersion } from '../../../features/run/reputation/archive.ts';
+import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
+import { listHosts } from '../../../platform/index.ts';
+import { placesOf } from '../../../runtime/embedded/places.ts';
+import type { ApiContext } from '../context.ts';
+import { Source } from './inbox-sources.ts';
+import { allDigests, type Digest, readerOf } from './runs-data.ts';
+import type { FleetTaskName } from './runs-schemas.ts';
+
+export const FLEET_TASKS = new Source<FleetTask>('the tasks of coding agents', 1000, async (context, reading) => {
+  const { deployments, home } = context;
+  const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
+  const clustered = await deployments.clusterFleets().catch((error: unknown) => (reading.fail('the cluster', error), []));
+  for (const name of new Set([...embedded, ...clustered]))
+    await reading.add(clustered.some((one) => one === name) ? 'the cluster' : `the fleet ${name}`, async () => {
+      const stored = await (await deployments.of(name)).fleet(name);
+      return stored === null ? [] : (await taskReaderOf(context, name)).list(name, stored);
+    });
+});
+
+export function taskReaderOf(context: ApiContext, fleet: string): Promise<FleetTaskReader> {
+  return context.shared(`tasks of ${fleet}`, () => new FleetTaskReader());
+}
+
+export interface AllTasks {
+  readonly runs: readonly Digest[];
+  readonly ofFleets: readonly FleetTask[];
+  readonly unreadable: readonly string[];
+}
+
+/** The fleet's record stands for a run, unless somebody has continued that run since the fleet's verdict, as with `skein reply`. */
+export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
+  const [runs, { items, unreadable }, repository] = await Promise.all([
+    allDigests(context),
+    FLEET_TASKS.read(context),
+    context.repository(),
+  ]);
+  const here = new Map(runs.map(({ runId, row }) => [runId, row.run]));
+  const ofFleets = items.filter(({ work }) => {
+    const run = here.get(work?.runId ?? '');
+    return (
+      run === undefined || work!.version === null || work!.version === storeVersion(placesOf(repository!.repository).store(run))
+    );
+  });
+  const covered = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
+  const broken = runs.flatMap(({ row }) => (row.phase === 'unreadable' ? `run ${row.run} could not be read: ${row.reason}` : []));
+  return {
+    runs: runs.filter(({ runId }) => runId === undefined || !covered.has(runId)),
+    ofFleets,
+    unreadable: [...unreadable, ...broken],
+  };
+}
+
+/** Null unless the run belongs to a fleet that this server covers. */
+export async function ownerOfRun(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
+  const runId = (await (await readerOf(context))?.digests([run]))?.[0]?.runId;
+  const owner =
+    runId === undefined ? undefined : (await FLEET_TASKS.read(context)).items.find(({ work }) => work?.runId === runId);
+  return owner === undefined ? null : { fleet: owner.fleet, agent: owner.agent, task: owner.work!.task };
+}

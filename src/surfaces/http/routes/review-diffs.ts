@@ -1,0 +1,80 @@
+/** The files and diffs of a change in pages, for the attempt of a run and for the task of a fleet. */
+import type { Static } from 'typebox';
+import type { work } from '../../../core/contracts/index.ts';
+import { Type } from '../../../core/protocol/index.ts';
+import type { ChangedFile, FilePatch } from '../../../features/run/index.ts';
+import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../pagination.ts';
+import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+
+const File = Type.Object(
+  {
+    path: Text,
+    from: orNull(Text),
+    status: Type.String({ description: 'added, modified, deleted, renamed or retyped' }),
+    modes: Texts,
+    binary: Type.Boolean(),
+    added: Count,
+    removed: Count,
+    heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
+  },
+  { title: 'ChangedFile' },
+);
+const Line = Type.Object(
+  { number: Count, parts: Type.Array(Type.Object({ text: Text, differs: Type.Boolean() })) },
+  { title: 'DiffLine' },
+);
+const Row = Type.Object({ before: orNull(Line), after: orNull(Line), same: Type.Boolean() }, { title: 'DiffRow' });
+const Hunk = Type.Object({ head: Text, rows: Type.Array(Row) }, { title: 'DiffHunk' });
+const Position = Type.Object({ before: Count, after: Count });
+
+export const FilesQuery = Type.Object({
+  ...PAGE,
+  heldFirst: Type.Optional(Type.Boolean({ description: 'Lists the files that caused the hold before all others' })),
+});
+export const Files = Type.Object(
+  { ...Page(File).properties, change: Text, total: Count, added: Count, removed: Count },
+  { title: 'ChangedFiles' },
+);
+export const DIFF_QUERY = { path: Text, cursor: PAGE.cursor };
+export const Diff = Type.Object(
+  { ...Page(Hunk).properties, omitted: orNull(Type.String({ description: 'Why the diff is not given' })) },
+  { title: 'FileDiff' },
+);
+
+export function pageOfFiles(
+  change: string,
+  files: readonly ChangedFile[],
+  reasons: readonly work.ReviewReason[],
+  query: Static<typeof FilesQuery>,
+) {
+  const all = files.map(({ path, from, status, modes, binary, added, removed }) => {
+    const own = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
+    return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(own.map(({ kind }) => kind))] };
+  });
+  const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
+    query.heldFirst === true && heldFor.length > 0 ? at - all.length : at,
+  ]);
+  const sum = (what: 'added' | 'removed'): number => files.reduce((total, file) => total + file[what], 0);
+  return {
+    items: items.map(([, file]) => file),
+    next,
+    change,
+    total: files.length,
+    added: sum('added'),
+    removed: sum('removed'),
+  };
+}
+
+export async function pageOfDiff(file: ChangedFile, read: () => FilePatch | Promise<FilePatch>, cursor: string | undefined) {
+  const found = file.binary ? { omitted: 'this is a binary file' } : await read();
+  if ('omitted' in found) return { items: [], next: null, omitted: found.omitted };
+  const { diffPage } = await import('../../report/diff-page.ts');
+  const { hunks, next } = diffPage(found.patch, decodeCursor(cursor, Position));
+  return { items: hunks, next: next === null ? null : encodeCursor(next), omitted: null };
+}
+
+/** A reason is a sentence. The path must stand in it by itself, and not as part of a longer one. */
+function namesPath(detail: string, path: string): boolean {
+  const around = detail.split(path);
+  return around.some((after, i) => i > 0 && /(?:^|[\s("'`])$/.test(around[i - 1]!) && /^(?:$|[\s:,;)"'`])/.test(after));
+}

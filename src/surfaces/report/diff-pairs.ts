@@ -1,0 +1,118 @@
+/** Pairs each removed line with the line that replaced it, and marks the words that differ. The time is linear in the lines. Pure. */
+import { diffArrays } from 'diff/lib/diff/array.js';
+
+export interface Side {
+  readonly number: number;
+  /** Parts in order; those that the other side does not have are marked. */
+  readonly parts: readonly { readonly text: string; readonly differs: boolean }[];
+}
+
+export interface Row {
+  readonly before: Side | null;
+  readonly after: Side | null;
+  readonly same: boolean;
+}
+
+export interface Line {
+  readonly number: number;
+  readonly text: string;
+}
+
+/** The lines of each side that are aligned at once. */
+export const WINDOW_LINES = 50;
+const SIMILARITY_MIN = 0.4;
+/** Longer lines are not paired: the words of minified code tell a reader nothing. */
+const LINE_CHARS_MAX = 4000;
+const WORD_EDITS_MAX = 60;
+
+type Pair = readonly [removed: number, added: number];
+
+/** Lines without a partner fill the rows between the pairs. */
+export function pairLines(removed: readonly Line[], added: readonly Line[]): Row[] {
+  const rows: Row[] = [];
+  let [i, j] = [0, 0];
+  for (const [a, b] of [...align(removed, added), [removed.length, added.length] as const]) {
+    while (i < a || j < b)
+      rows.push({ before: i < a ? unmarked(removed[i++]!) : null, after: j < b ? unmarked(added[j++]!) : null, same: false });
+    if (a < removed.length && b < added.length) rows.push(markWords(removed[i++]!, added[j++]!));
+  }
+  return rows;
+}
+
+export function unmarked({ number, text }: Line): Side {
+  return { number, parts: [{ text, differs: false }] };
+}
+
+/** Keeps the first half of each window's pairs, because a later line's true partner may be beyond the window. */
+function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
+  if (removed.length === 0 || added.length === 0) return [];
+  const words = new WordTable();
+  const [old, now] = [removed.map(({ text }) => words.encode(text)), added.map(({ text }) => words.encode(text))];
+  const pairs: Pair[] = [];
+  for (let [i, j] = [0, 0]; i < old.length && j < now.length;) {
+    const candidates = now.slice(j, j + WINDOW_LINES);
+    const found = bestPairs(old.slice(i, i + WINDOW_LINES).map((a) => candidates.map((b) => words.similarity(a, b))));
+    const surplus = old.length - i - (now.length - j);
+    const isLast = Math.max(old.length - i, now.length - j) <= WINDOW_LINES;
+    for (const [a, b] of isLast ? found : found.slice(0, WINDOW_LINES / 2)) pairs.push([i + a, j + b]);
+    if (isLast) break;
+    if (found.length > 0) [i, j] = [pairs.at(-1)![0] + 1, pairs.at(-1)![1] + 1];
+    else if (surplus > 0) i += WINDOW_LINES / 2;
+    else j += WINDOW_LINES / 2;
+  }
+  return pairs;
+}
+
+/** The ascending pairs with the greatest total similarity, and of those the earliest. */
+function bestPairs(similarity: readonly (readonly number[])[]): Pair[] {
+  const [n, m] = [similarity.length, similarity[0]!.length];
+  const best = Array.from({ length: n + 1 }, () => new Float64Array(m + 1));
+  const paired = (i: number, j: number): number => (similarity[i]![j]! > 0 ? similarity[i]![j]! + best[i + 1]![j + 1]! : -1);
+  for (let i = n - 1; i >= 0; i--)
+    for (let j = m - 1; j >= 0; j--) best[i]![j] = Math.max(paired(i, j), best[i + 1]![j]!, best[i]![j + 1]!);
+  const pairs: Pair[] = [];
+  for (let [i, j] = [0, 0]; i < n && j < m;) {
+    if (best[i]![j] === paired(i, j)) pairs.push([i++, j++]);
+    else if (best[i]![j] === best[i + 1]![j]) i += 1;
+    else j += 1;
+  }
+  return pairs;
+}
+
+const splitWords = (text: string): string[] => text.match(/[\p{L}\p{N}_$]+|\s+|[=!<>&|+*/%^?~-]+|./gsu) ?? [];
+
+/** Lines as the sorted numbers of their words, which compare in one pass. */
+class WordTable {
+  readonly #ids = new Map<string, number>();
+
+  encode(text: string): Int32Array {
+    const words = text.length > LINE_CHARS_MAX ? [] : splitWords(text).filter((word) => word.trim() !== '');
+    for (const word of words) if (!this.#ids.has(word)) this.#ids.set(word, this.#ids.size);
+    return Int32Array.from(words, (word) => this.#ids.get(word)!).toSorted();
+  }
+
+  /** Grows steeply with the share of common words, so that a few close pairs outweigh many loose ones. 0 for unrelated lines. */
+  similarity(a: Int32Array, b: Int32Array): number {
+    let shared = 0;
+    for (let i = 0, j = 0; i < a.length && j < b.length;) {
+      const order = a[i]! - b[j]!;
+      if (order === 0) shared += 1;
+      if (order <= 0) i += 1;
+      if (order >= 0) j += 1;
+    }
+    const share = (2 * shared) / Math.max(1, a.length + b.length);
+    return share >= SIMILARITY_MIN ? 1 / (1.01 - share) : 0;
+  }
+}
+
+function markWords(before: Line, after: Line): Row {
+  const changes = diffArrays(splitWords(before.text), splitWords(after.text), { maxEditLength: WORD_EDITS_MAX });
+  if (changes === undefined) return { before: unmarked(before), after: unmarked(after), same: false };
+  const side = ({ number }: Line, other: 'added' | 'removed'): Side => ({
+    number,
+    parts: changes
+      .filter((one) => !one[other])
+      .map(({ value, added, removed }) => ({ text: value.join(''), differs: added || removed })),
+  });
+  return { before: side(before, 'added'), after: side(after, 'removed'), same: false };
+}
