@@ -1,7 +1,7 @@
 // The inbox in a real browser, before live fleets and a live memory. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import supportDesk from '../../../examples/support-desk/fleet.ts';
-import { agent, fleet } from '../../../src/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { disputedMemory, holdToHalt, itemsOf, MARKUP, Order, till } from '../http/inbox-fixture.ts';
@@ -62,6 +62,25 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     await expect.poll(paid).toBe(2);
   });
 
+  it('shows all of a message that is approved, and marks what is invisible in keys and values', async () => {
+    const Pay = defineContract('bank.intent.pay.v1', Type.Object({}));
+    const policy = '@approval("payouts need a person") forbid (principal, action == Action::"bank.intent.pay.v1", resource);';
+    const bank = await fleet({ name: 'bank', policy, agents: [agent('pay', { inputs: [Pay] }, () => {})] }).open({
+      home: api.home,
+    });
+    api.fleets.push(bank);
+    await bank.send(Pay, {
+      note: `${'word '.repeat(200)}end\ufe0f\u{e0068}\u{e0069}`,
+      to: { bank: { account: { 'iban\u200b': 'DE\u316402' } } },
+    });
+    await ui.press('Approve…');
+    await ui.see(/5 invisible characters.*endU\+FE0F hidden text “hi”.*"ibanU\+200B": "DEU\+316402"/s, 'dialog');
+    expect(await ui.page.$eval('dialog .code', (box) => box.scrollHeight - box.clientHeight)).toBe(0);
+    await ui.checkScreen('inbox-invisible');
+    await ui.press('Approve');
+    await gone('Approval');
+  });
+
   it('retries a dead letter', async () => {
     await ui.goto('/inbox');
     await ui.page.click(`${card('Dead letter')} summary`);
@@ -83,8 +102,8 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
 
   it('shows an alert with its runbook', async () => {
     await ui.goto('/inbox?kind=alert');
-    await ui.see(/host\/flow\/lab: the budget .*monitoring\.md#budget-exhausted/s, card('Alert'));
-    await ui.see('budget', `${card('Alert')} > p`);
+    await ui.see(/Fleet lab: the budget .*monitoring\.md#budget-exhausted/s, card('Alert'));
+    await ui.see('budget', `${card('Alert')} .markdown`);
     await ui.shot('inbox-alert');
   });
 

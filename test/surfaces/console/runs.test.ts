@@ -33,12 +33,16 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await run.reaches('slow', 'working');
     await run.reaches('ci', 'held');
     await run.reaches('broken', 'open');
-    await ui.checkView('/runs', { name: 'runs-list', shows: '1 change to review' });
-    await ui.checkView('/runs/1', { name: 'runs-graph', shows: /\$0\.50\s+of \$5\.00/ });
+    await ui.checkView('/runs?tab=list', { name: 'runs-list', shows: '1 change to review' });
+    await ui.checkView('/runs/1?tab=graph', { name: 'runs-graph', shows: /\$0\.50\s+of \$5\.00/ });
     await showsAsText('.graph');
     await ui.goto('/runs/1?q=nothing');
     await ui.see('No tasks to show');
+    await open('Not done');
+    await ui.see(/^Break it$/, '.board h3');
     await ui.goto('/runs/1');
+    await ui.see(/Later.*Slow work.*Tune CI.*Break it/s, '.board');
+    await ui.checkScreen('runs-run');
   });
 
   it('follows a transcript', async () => {
@@ -56,13 +60,14 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.checkView('/runs/1/tasks/ci', { name: 'runs-diff', shows: 'renamed from old.txt' });
     await ui.see('ci: .github/workflows/ci.yml', '.view .notice');
     await ui.see('Not shown: this is a binary file');
-    await showsAsText('.runs-diff');
+    await showsAsText('.diff-lines');
     await showsAsText('h1');
-    await ui.page.locator('summary', { hasText: 'long.txt' }).click();
-    await ui.press('Show more lines');
-    await ui.see(/1000 \+\s+1000/, '.runs-diff');
+    await ui.until(async () => {
+      await ui.page.evaluate(() => document.querySelector('.diff-space')?.scrollIntoView());
+      expect(await ui.page.locator('[aria-label="Comment on added line 1200"]').count()).toBe(1);
+    });
     await ui.press('Reject…');
-    await ui.page.getByLabel('Comment').fill('Once more');
+    await ui.page.locator('dialog textarea').fill('Once more');
     await confirm('Reject');
     await run.reaches('ci', 'held', 2);
   });
@@ -72,7 +77,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await open('Review the held change');
     await ui.see('needs review', '.table');
     await ui.page.locator('.view').getByRole('link', { name: 'ci', exact: true }).click();
-    await ui.see('# again', '.runs-diff');
+    await ui.see('# again', '.diff-lines');
     await ui.press('Approve…');
     await confirm('Approve');
     await ui.see('Approved: ci has landed', '.toasts');
@@ -95,6 +100,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.checkScreen('runs-land');
     await confirm('Land');
     await ui.see('Landed: main is at', '.toasts');
+    await ui.see('landed on main', '.page-head');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
   });
@@ -104,9 +110,8 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await run.reaches('ask', 'needs-input');
     await ui.checkView('/inbox?kind=question', { name: 'runs-question', shows: 'Which database' });
     await showsAsText('.inbox-card');
-    await ui.press('Reply…');
-    await ui.page.getByLabel('Message').fill('Use staging');
-    await confirm('Reply');
+    await ui.page.getByLabel('Your answer').fill('Use staging');
+    await confirm('Send');
     await run.reaches('ask', 'landed', 2);
     await ui.see('No questions');
   });
@@ -122,8 +127,8 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
   it('replies to a task of a run that has ended, and shows the conversation', async () => {
     await ui.goto('/runs/1/tasks/ask');
     await ui.press('Reply…');
-    await ui.page.getByLabel('Message').fill('Once more');
-    await confirm('Reply');
+    await ui.page.locator('dialog textarea').fill('Once more');
+    await confirm('Send');
     await ui.see('Sent to ask.2', '.toasts');
     await expect
       .poll(async () => (await run.fleet.read('1')).value, WAIT)

@@ -2,9 +2,11 @@
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../../src/index.ts';
 import { placesOf } from '../../../src/runtime/embedded/places.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { git, repository } from '../../features/run/repositories.ts';
+import { scene, team } from '../../operations/coding/scene.ts';
 import { type Api, startApi } from './fixture.ts';
 import { MARKUP, SECRET, startRun, WAIT } from './runs-fixture.ts';
 
@@ -88,6 +90,10 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
       { path: 'new näme.txt', from: 'old.txt', status: 'renamed', added: 0 },
       { path: 'words.txt', added: 1, removed: 1 },
     ]);
+    const heldFirst = (await pages(`${base}/files?limit=2&heldFirst=true`)).map(({ items }) =>
+      items.map(({ heldFor }) => heldFor.join()),
+    );
+    expect(heldFirst).toEqual([['ci', 'unreadable'], ['', ''], ['', ''], ['']]);
     const diff = (path: string) => pages(`${base}/diff?path=${encodeURIComponent(path)}`);
     const textOf = (side) => side && `${side.number} ${side.parts.map(({ text }) => text).join('')}`;
     const rows = async (path: string) =>
@@ -144,6 +150,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
   });
 
   it('lands only the plan that was shown', async () => {
+    expect((await get('/runs/1')).landedOn).toBeNull();
     const shown = await get('/runs/1/landing');
     expect(shown).toMatchObject({ branch: 'main', how: 'fast-forward', tasks: ['ci', 'after-ci'], unfinished: 4 });
     git(run.top, 'commit', '-q', '--allow-empty', '-m', 'meanwhile');
@@ -154,6 +161,11 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     const landed = await decide('/land', { plan });
     expect(landed.body).toMatchObject({ to: git(run.top, 'rev-parse', 'main'), notes: [] });
     expect(git(run.top, 'log', '-1', '--format=%s')).toBe('After CI');
+    expect(await get('/runs/1')).toMatchObject({ landedOn: { branch: 'main', tasks: 2 }, next: ['skein resume 1'] });
+    expect((await pages('/board?column=done&limit=1')).flatMap(({ items }) => items)).toMatchObject([
+      { task: 'after-ci', landedOn: 'main' },
+      { task: 'ci', landedOn: 'main' },
+    ]);
   });
 
   it('has each action in a sound ledger with its person, and replays', async () => {
@@ -193,3 +205,37 @@ it('has no runs outside a git repository', async () => {
     await api.close();
   }
 });
+
+it("lists a fleet's task once beside its run, takes a reply once, and erases the task with its user", async () => {
+  const { top, starts } = scene();
+  const { coder } = team(top);
+  const Wish = defineContract('wish', Type.Object({ user: Type.String() }), { user: 'user', result: Type.Unknown() });
+  const lead = agent('lead', { offers: [Wish] }, (_, ctx) => ctx.call(coder.contract, { task: 't1', title: 'Add a word' }));
+  const api = await startApi({ cwd: top, fleets: [fleet({ name: 'team', agents: [coder, lead] })] });
+  const [running, task] = [api.fleets[0], '/fleets/team/coding-agents/coder/tasks/t1'];
+  const board = () => expect.poll(async () => (await api.get('/board')).body.items, WAIT);
+  try {
+    await running.call(Wish, { user: 'ann' });
+    await board().toMatchObject([{ fleet: 'team', state: 'needs-input' }]);
+    expect((await api.get('/runs/1/tasks/t1')).body.fleetTask).toEqual({ fleet: 'team', agent: 'coder', task: 't1' });
+    expect((await api.post(`${task}/reply`, {})).status).toBe(422);
+    const reply = async () => (await api.post(`${task}/reply`, { text: 'USE alpha', id: 'once' })).body.id;
+    const id = await reply();
+    await running.result(id);
+    expect([await reply(), starts().length]).toEqual([id, 2]);
+    await board().toMatchObject([{ fleet: 'team', state: 'landed' }]);
+
+    // The fleet does not know of this reply, so the run is listed instead.
+    await (
+      await (await openRuns(top)).value.reply('1', 't1', 'USE beta')
+    ).value.resumed.ended;
+    await board().toMatchObject([
+      { run: '1', task: 't1.2' },
+      { run: '1', task: 't1' },
+    ]);
+    await running.forgetUser('ann');
+    expect((await api.get(task)).status).toBe(404);
+  } finally {
+    await api.close();
+  }
+}, 240_000);
