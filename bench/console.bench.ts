@@ -72,7 +72,7 @@ async function filled(count: number): Promise<string> {
   return home;
 }
 
-async function urlOf(server: ChildProcess): Promise<URL> {
+export async function urlOf(server: ChildProcess): Promise<URL> {
   for await (const line of createInterface({ input: server.stdout! })) {
     const url = /"url": ?"(.+?)"/.exec(line)?.[1];
     if (url !== undefined) return new URL(url);

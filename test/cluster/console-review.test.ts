@@ -27,7 +27,7 @@ describe.skipIf(!hasCluster || noChromium)(
       try {
         await reviewFleetTask(ui, api, nodes[1], scene);
       } finally {
-        await ui.close().finally(() => api.close());
+        await Promise.all([ui.close(), api.close()]);
       }
     });
   },

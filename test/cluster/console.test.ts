@@ -38,6 +38,7 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     const [letter] = await itemsOf(api, 'dead-letter');
     expect((await api.get(letterPath(letter))).body.data).toEqual({ cents: 9000, note });
     state.isBroken = false;
+    await ui.goto('/inbox?each=1');
     await ui.press('Retry');
     // A retry passes the policy again.
     const [again] = await itemsOf(api, 'approval');

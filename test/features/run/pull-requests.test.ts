@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { commit, project, sentBy } from './moving-main.ts';
 import { git } from './repositories.ts';
+import { startApi } from '../../surfaces/http/fixture.ts';
 
 const TIMEOUT = { timeout: 180_000 };
 const GH = `#!/usr/bin/env node
@@ -48,6 +49,14 @@ function hosted(name, files) {
   };
 }
 
+/** By task: the pull request that the console's board links to. */
+async function linkedOnBoard(cwd) {
+  const api = await startApi({ cwd });
+  const { body } = await api.get('/board');
+  await api.close();
+  return Object.fromEntries(body.items.map(({ task, pullRequest }) => [task, pullRequest]));
+}
+
 it("publishing a run again keeps people's commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
   const { top, origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
   await run({ m: 'echo task >> notes' });
@@ -55,6 +64,7 @@ it("publishing a run again keeps people's commits and edits, and resolves a conf
   edit(0, { title: 'WIP: Task m', body: `Mine\n\n${pulls()[0].body}` });
   const [theirs, main] = [push('skein/1', { theirs: '' }), push('main', { notes: 'one\nmain\n' })];
   await reply('m', 'echo > more');
+  expect(await linkedOnBoard(top)).toEqual({ m: pulls()[0].url, 'm.2': null });
   calls();
   expect(await typed('pr', '--print')).toMatchObject({ published: false });
   expect(await typed('pr', '--no-resolve')).toMatchObject({ code: 4, what: expect.stringContaining('git push') });
@@ -93,6 +103,7 @@ it('tasks are stacked on those that they need or build on, and one failure does 
       .toSorted(),
   ).toEqual(['skein/1-a main', 'skein/1-b main', 'skein/1-both skein/1-b']);
   expect((await sentBy(top)).flatMap(({ url }) => url ?? [])).toEqual(pulls().map(({ url }) => url));
+  expect(await linkedOnBoard(top)).toMatchObject({ b: pulls().find(({ head }) => head === 'skein/1-b').url, taken: null });
   const filesOf = (task) => git(origin, 'diff', '--name-only', `main...skein/1-${task}`).split('\n');
   expect(['a', 'b', 'both'].map(filesOf)).toEqual([['a'], ['b'], ['a', 'b', 'both']]);
 

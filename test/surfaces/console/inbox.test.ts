@@ -41,7 +41,8 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
     memory = await disputedMemory(api.home);
     await runToEnd(api.cwd, request(api.cwd, { messages: ['Own <i>it</i>'], agents: [shell('owner', 'echo x > CODEOWNERS')] }));
     await ui.see(/Own <i>it<\/i>.*repository-config/s, card('Held change'));
-    for (const label of ['Approval', 'Dead letter', 'Memory conflict']) await ui.see(MARKUP, card(label));
+    for (const label of ['Approval', 'Memory conflict']) await ui.see(MARKUP, card(label));
+    await ui.see(MARKUP, '.cause');
     await ui.checkView('/inbox', { name: 'inbox-all', shows: 'refunds above 50.00 need a person' });
     expect(await ui.page.locator('.view img, .view h2 i, .view .code b').count()).toBe(0);
     expect(await ui.page.getAttribute(`${card('Held change')} a`, 'href')).toMatch(/^#\/runs\/1\/tasks\/own/);
@@ -49,7 +50,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
 
   it('approves a refund from the keyboard', async () => {
     await ui.goto('/inbox?kind=approval');
-    await gone('Dead letter');
+    await gone('Held change');
     await ui.see('79.9', card('Approval'));
     await ui.page.keyboard.press('j');
     await ui.page.keyboard.press('a');
@@ -83,6 +84,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
 
   it('retries a dead letter', async () => {
     await ui.goto('/inbox');
+    await ui.page.getByRole('link', { name: 'Show each dead letter' }).click();
     await ui.page.click(`${card('Dead letter')} summary`);
     await ui.see(/note.*bold.*the bank said/s, `${card('Dead letter')} details`);
     state.isBroken = false;
@@ -92,6 +94,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
   });
 
   it('resolves a memory conflict', async () => {
+    await ui.goto('/inbox');
     const [{ sides }] = await itemsOf(api, 'conflict');
     await ui.page.locator('.inbox-side', { hasText: 'agent:memory/bob' }).getByRole('button').click();
     await ui.page.click('dialog [type=submit]');

@@ -57,14 +57,15 @@ export class Deliveries {
     const known: Known = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
     this.#runs.set(`${run} ${startedAt}`, known);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
-    await this.#readLedger(run, known);
+    // A damaged run must not hide the others from a list. It shows no delivery, and `skein verify` names the damage.
+    await this.#readLedger(run, known).catch(() => {});
     const [commit, branch = 'HEAD'] = await this.#readHead();
     const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
     const key = `${head} ${landed} ${known.pushed}`;
     if (known.history?.key !== key) known.history = { key, found: this.#readHistory(run, head, known.pushed) };
-    const found = await known.history.found.catch((error: unknown) => {
+    const found = await known.history.found.catch(() => {
       delete known.history;
-      throw error;
+      return { landed: new Set<string>(), pushed: new Set<string>() };
     });
     return {
       landing: found.landed.size === 0 ? null : { branch, tasks: found.landed },

@@ -3,8 +3,10 @@ import {
   Action,
   Badge,
   Clipped,
+  Code,
   type Content,
   endpoint,
+  Json,
   link,
   Load,
   Markdown,
@@ -21,6 +23,7 @@ import {
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.tsx';
 import { ExactJson } from '../components/exact.tsx';
+import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { ReplyForm, SentNotice } from './review-reply.tsx';
 import { ReviewReasons, taskHref, type TaskName } from './runs-labels.tsx';
 
@@ -31,8 +34,7 @@ interface Props<T> {
   readonly since: string | null;
 }
 
-/** Dead letters are shown in groups instead. */
-export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): View | null {
+export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): View {
   switch (entry.kind) {
     case 'unreadable':
       return <UnreadableCard {...entry} />;
@@ -49,7 +51,7 @@ export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): V
     case 'conflict':
       return <ConflictCard {...entry} />;
     case 'dead-letter':
-      return null;
+      return <DeadLetterCard {...entry} />;
   }
 }
 
@@ -170,6 +172,71 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
             </button>
           </div>
         ))}
+    </Card>
+  );
+}
+
+function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'dead-letter' }>): View {
+  const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
+  const address = path`/dead-letters/${host}/${key}`;
+  const [isOpen, setOpen] = useState(false);
+  const whole = useData(isOpen ? endpoint('/dead-letters/{host}/{key}', { host, key }) : null);
+  type Whole = NonNullable<typeof whole.data>;
+  const retried = ({ done }: { readonly done: string }): string =>
+    done === 'noted'
+      ? `It will be retried when ${fleet ?? host} next starts.`
+      : 'Resubmitted. If it fails again, it returns to the inbox.';
+  const drop = {
+    title: 'Drop this dead letter?',
+    body: 'The message is deleted and cannot be retried. The ledger records that you dropped it.',
+  };
+  const retry = { address, done: retried, disabled: retryPending && 'A retry is already pending.' };
+  const actions = [
+    ...(resumes ? [restartAction(retry)] : []),
+    keyed(
+      'x',
+      <Action
+        label="Drop…"
+        role="operator"
+        kind="danger"
+        confirm={drop}
+        run={() => post('/dead-letters/{host}/{key}/drop', { host, key })}
+        done="Dropped"
+      />,
+    ),
+    keyed('r', retryAction({ ...retry, kind: 'primary', repeats: !resumes && audience.includes('/flow/') })),
+  ];
+  const title =
+    type === '' ? `A timer of ${host}` : `${type} for ${fleet === null ? audience : `${fleet}/${audience.split('/').at(-1)}`}`;
+  const about = (
+    <>
+      <span>
+        {plural(attempts, 'attempt')}, {reason}
+        {retryPending && ', retry pending'}
+      </span>
+      {timeline(fleet, item.correlation)}
+    </>
+  );
+  const attempt = (one: Whole['history'][number]): View => (
+    <li>
+      <Time at={one.at} /> <b>{` ${one.reason} `}</b>
+      <Clipped text={one.detail} chars={300} />
+    </li>
+  );
+  const details = ({ history, data, error }: Whole): View => (
+    <>
+      {stackTrace(error as Thrown | undefined)}
+      {data !== undefined && <Json value={data} label="Message" />}
+      <ul>{history.map(attempt)}</ul>
+    </>
+  );
+  return (
+    <Card label="Dead letter" tone="bad" title={title} about={about} since={since} actions={actions}>
+      <Code text={detail} label="Error" />
+      <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
+        <summary>Message and attempts</summary>
+        {isOpen && <Load of={whole}>{details}</Load>}
+      </details>
     </Card>
   );
 }

@@ -17,6 +17,7 @@ import {
   type View,
   type ViewProps,
 } from '../ui.ts';
+import { DeadLetterGroups } from './dead-letters.tsx';
 import { InboxCard } from './inbox-items.tsx';
 import './inbox.css';
 
@@ -40,7 +41,8 @@ export const INBOX: Area = {
 
 function InboxView({ query }: ViewProps): View {
   const kind = [...KINDS.keys()].find((one) => one === query['kind']) ?? '';
-  const inbox = usePaged(endpoint('/inbox', { kind, without: 'dead-letter' }), { pace: 'live', limit: 25 });
+  const isGrouped = query['each'] === undefined;
+  const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), { pace: 'live', limit: 25 });
   const latest = useRef<Inbox | undefined>(undefined); // keeps the numbers while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
   useShortcut('a', 'Approve, answer or review the selected item', () => press('a'));
@@ -66,15 +68,26 @@ function InboxView({ query }: ViewProps): View {
     ) : (
       <Empty title={`No ${KINDS.get(kind)!.toLowerCase()}`} />
     );
+  const hasGroups =
+    isGrouped && (kind === '' || kind === 'dead-letter') && inbox.previous === null && (counts?.['dead-letter'] ?? 0) > 0;
   const card = (entry: Schema<'InboxItem'>): View => <InboxCard key={`${entry.kind} ${entry.id}`} entry={entry} />;
   return (
     <>
       <PageHeader title="Inbox" lede={lede} />
       <Tabs label="Kinds" tabs={tabs} current={kind} />
-      <Load of={inbox} empty={empty}>
+      <Load of={inbox} empty={!hasGroups && empty}>
         {({ items }: Inbox) => <div class="stack">{items.map(card)}</div>}
       </Load>
       <Pager of={inbox} />
+      {hasGroups && (
+        <>
+          <div class="panel-head">
+            <h2>Dead letters by cause</h2>
+            <a href={link('/inbox', { kind: 'dead-letter', each: 1 })}>Show each dead letter</a>
+          </div>
+          <DeadLetterGroups />
+        </>
+      )}
     </>
   );
 }

@@ -20,7 +20,7 @@ import {
   visible,
   whole,
 } from '../ui.ts';
-import { badge, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
+import { badge, labelOf, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
 
 type Card = Schema<'BoardCard'>;
 
@@ -88,7 +88,9 @@ function drawCard(
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
       <h3>{href === null ? visible(title) : <a href={href}>{visible(title)}</a>}</h3>
-      {detail !== '' && <p>{visible(isCut ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>}
+      {detail !== '' && detail !== labelOf(state) && state !== 'landed' && (
+        <p>{visible(isCut ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
+      )}
       <div class="row">
         {landedOn === null ? badge(state) : <Badge tone="ok">landed on {visible(landedOn)}</Badge>}
         {ticketLink(ticket)}
