@@ -53,4 +53,3 @@ export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts
 export { editDistance, hint } from './edit-distance.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
 export { estimateIn } from './cost-estimate.ts';
-export { INVISIBLE, spellOut } from './invisible-text.ts';

@@ -72,3 +72,4 @@ export { QuantileSketch } from './quantile.ts';
 export { RIBLT_CELL_BYTES, RIBLT_CELLS_MAX, type RibltDecoded, type RibltItems, RibltSketch } from './riblt.ts';
 export { TimingWheel } from './timing-wheel.ts';
 export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts';
+export { INVISIBLE, spellOut } from './invisible-text.ts';

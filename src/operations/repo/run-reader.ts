@@ -8,6 +8,7 @@ import { StoreError } from '../../core/ports/store.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { readCaller } from '../../features/run/caller.ts';
 import type { RunView } from '../../features/run/types.ts';
 import { type Site, storedRun } from './run-records.ts';
 
@@ -19,6 +20,8 @@ export interface RunSnapshot {
   readonly live: boolean;
   /** The time of its last commit. */
   readonly asOf: number;
+  /** If it is the run of a fleet's task: the id by which the fleet knows it. */
+  readonly runId: string | undefined;
 }
 
 interface Kept<T> {
@@ -39,6 +42,10 @@ export class RunReader<T> {
     this.#digest = digest;
   }
 
+  get places(): Site['places'] {
+    return this.#site.places;
+  }
+
   /** Newest first. */
   async numbers(): Promise<string[]> {
     const names = await readdir(join(this.#site.places.home, 'runs')).catch(() => [] as string[]);
@@ -53,7 +60,10 @@ export class RunReader<T> {
     const stored = await storedRun(this.#site, run);
     if (!stored.ok) return stored;
     const { view, reading } = stored.value;
-    const value = { ok: true, value: { view, live: reading.owner !== null, asOf: reading.asOf } } as const;
+    const value = {
+      ok: true,
+      value: { view, live: reading.owner !== null, asOf: reading.asOf, runId: readCaller(this.places, run)?.id },
+    } as const;
     this.#views.delete(run);
     this.#views.set(run, { stamp, value });
     if (this.#views.size > VIEWS_KEPT) this.#views.delete(this.#views.keys().next().value!);

@@ -3,7 +3,7 @@
  * what they like: they become text. Controls that would drive a terminal or turn the reading direction are shown by their names.
  * Never takes markup from outside. Pure.
  */
-import { INVISIBLE } from '../../core/kernel/invisible-text.ts';
+import { INVISIBLE } from '../../core/structures/invisible-text.ts';
 
 /** Markup made by `markup`; nothing else can make one. */
 export class Markup {

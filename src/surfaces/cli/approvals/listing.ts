@@ -1,5 +1,5 @@
 /** The waiting messages as `skein review` shows them. */
-import { spellOut } from '../../../core/kernel/invisible-text.ts';
+import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { isApprovalId } from '../../../operations/approvals.ts';
 import type { Target } from '../../../operations/index.ts';

@@ -18,7 +18,7 @@ import {
   type Task,
   type Verdict,
 } from '../../shared/summary-text.ts';
-import { spellOut } from '../../../core/kernel/invisible-text.ts';
+import { spellOut } from '../../../core/structures/invisible-text.ts';
 type Attempt = Task['attempts'][number];
 
 const WITHOUT_RULE: Record<Attempt['outcome'], string> = {

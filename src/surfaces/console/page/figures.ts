@@ -1,6 +1,6 @@
 /** What the page says in figures, and what a part of it is. */
 import type { ComponentChildren, JSX } from 'preact';
-import { INVISIBLE } from '../../../core/kernel/invisible-text.ts';
+import { INVISIBLE } from '../../../core/structures/invisible-text.ts';
 
 export type View = JSX.Element;
 const english = new Intl.NumberFormat('en');

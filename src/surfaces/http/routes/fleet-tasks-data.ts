@@ -3,7 +3,6 @@ import type { Static } from 'typebox';
 import { storeVersion } from '../../../features/run/reputation/archive.ts';
 import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
-import { placesOf } from '../../../runtime/embedded/places.ts';
 import type { ApiContext } from '../context.ts';
 import { Source } from './inbox-sources.ts';
 import { allDigests, type Digest, readerOf } from './runs-data.ts';
@@ -32,17 +31,15 @@ export interface AllTasks {
 
 /** The fleet's record stands for a run, unless somebody has continued that run since the fleet's verdict, as with `skein reply`. */
 export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
-  const [runs, { items, unreadable }, repository] = await Promise.all([
+  const [runs, { items, unreadable }, reader] = await Promise.all([
     allDigests(context),
     FLEET_TASKS.read(context),
-    context.repository(),
+    readerOf(context),
   ]);
   const here = new Map(runs.map(({ runId, row }) => [runId, row.run]));
   const ofFleets = items.filter(({ work }) => {
     const run = here.get(work?.runId ?? '');
-    return (
-      run === undefined || work!.version === null || work!.version === storeVersion(placesOf(repository!.repository).store(run))
-    );
+    return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));
   });
   const covered = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
   const broken = runs.flatMap(({ row }) => (row.phase === 'unreadable' ? `run ${row.run} could not be read: ${row.reason}` : []));

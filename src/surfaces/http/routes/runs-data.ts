@@ -2,9 +2,7 @@
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
-import { readCaller } from '../../../features/run/caller.ts';
 import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
-import { placesOf } from '../../../runtime/embedded/places.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -18,8 +16,7 @@ export const OF_TASK = { ...OF_RUN, task: Type.String() };
 
 export interface Digest {
   readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
-  /** If it is the run of a fleet's task: the id by which the fleet knows it. */
-  readonly runId?: string | undefined;
+  readonly runId?: RunSnapshot['runId'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent', string> & {
     readonly follows: string | undefined;
     readonly at: number;
@@ -31,12 +28,7 @@ export interface Digest {
 /** Null outside a git repository. */
 export async function readerOf(context: ApiContext): Promise<RunReader<Digest> | null> {
   const fleet = await context.repository();
-  if (fleet === null) return null;
-  const digest = (run: string, found: Outcome<RunSnapshot>): Digest => ({
-    ...digestOf(run, found),
-    runId: found.ok ? readCaller(placesOf(fleet.repository), run)?.id : undefined,
-  });
-  return context.shared('runs', () => new RunReader(fleet.repository, digest));
+  return fleet && context.shared('runs', () => new RunReader(fleet.repository, digestOf));
 }
 
 /** Newest first; none outside a git repository. */
@@ -107,12 +99,15 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
     ...estimateIn(Object.values(record.used ?? {})),
   };
+  const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
   const rows = tasks.map((task) => {
     const { spec, state, attempts, follows, messages, needsReview = [] } = task;
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
-    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : task.detail;
+    const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
+    const why = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
+    const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : why;
     return { id: spec.id, title: spec.title, state: stateOf(task), detail, agent, follows, at: endedAt ?? startedAt };
   });
-  return { row, held, questions, tasks: rows };
+  return { row, held, questions, tasks: rows, runId: found.value.runId };
 }

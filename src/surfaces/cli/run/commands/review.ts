@@ -2,7 +2,7 @@
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, reviewDocument } from '../../../shared/review.ts';
 import { homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';
-import { spellOut } from '../../../../core/kernel/invisible-text.ts';
+import { spellOut } from '../../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { operate } from '../../deployment.ts';
 import { heldLines, verdictRow } from '../report.ts';
@@ -33,6 +33,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
           6,
         ),
         ...(withDiff && diff !== null ? ['', ...diffLines(diff, style), ''] : []),
+        ...(withDiff && diff === null
+          ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
+          : []),
         ...[withDiff ? `git show ${change.slice(0, 12)}` : `skein review ${run} ${shellWord(task)}`, approve, reject].map(
           (line) => `      ${line}`,
         ),

@@ -1,5 +1,5 @@
 /** What a person approves: nothing is folded or clipped, and every invisible character is marked. */
-import { INVISIBLE } from '../../../../core/kernel/invisible-text.ts';
+import { INVISIBLE } from '../../../../core/structures/invisible-text.ts';
 import { type Content, plural, type View } from '../figures.ts';
 import { Notice } from './layout.tsx';
 import './values.css';

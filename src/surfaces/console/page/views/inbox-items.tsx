@@ -304,7 +304,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
       title={visible(about)}
       about={
         <span>
-          in the scope {scope} of {nameHost(memory)}
+          {nameHost(memory)}, scope {scope}
         </span>
       }
       since={since}

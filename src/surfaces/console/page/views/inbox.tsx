@@ -75,21 +75,31 @@ function InboxView({ query }: ViewProps): View {
     <>
       <PageHeader title="Inbox" lede={lede} />
       <Tabs label="Kinds" tabs={tabs} current={kind} />
-      <Load of={inbox} empty={!hasGroups && empty}>
-        {({ items }: Inbox) => <div class="stack">{items.map(card)}</div>}
+      <Load of={inbox} empty={hasGroups ? undefined : empty}>
+        {({ items }: Inbox) => (
+          <div class="stack">
+            {items.filter((one) => !canWait(one)).map(card)}
+            {hasGroups && (
+              <>
+                <div class="panel-head">
+                  <h2>Dead letters by cause</h2>
+                  <a href={link('/inbox', { kind: 'dead-letter', each: 1 })}>Show each dead letter</a>
+                </div>
+                <DeadLetterGroups />
+              </>
+            )}
+            {items.filter(canWait).map(card)}
+          </div>
+        )}
       </Load>
       <Pager of={inbox} />
-      {hasGroups && (
-        <>
-          <div class="panel-head">
-            <h2>Dead letters by cause</h2>
-            <a href={link('/inbox', { kind: 'dead-letter', each: 1 })}>Show each dead letter</a>
-          </div>
-          <DeadLetterGroups />
-        </>
-      )}
     </>
   );
+}
+
+/** These are less urgent than dead letters. */
+function canWait(entry: Schema<'InboxItem'>): boolean {
+  return entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
 }
 
 function press(key: string): void {
