@@ -70,6 +70,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.page.locator('dialog textarea').fill('Once more');
     await confirm('Reject');
     await run.reaches('ci', 'held', 2);
+    await ui.see('# again', '.diff-lines');
   });
 
   it('approves the next attempt, and adds a task', async () => {

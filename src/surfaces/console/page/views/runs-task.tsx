@@ -186,7 +186,7 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
   const wanted = useQuery()['tab'];
-  const tab = tabs.find(({ id }) => id === wanted)?.id ?? first;
+  const tab = tabs.find(({ id }) => id === wanted)?.id ?? (outcome === 'held' ? 'diff' : first);
   const which = { run, task: task.id, attempt: attempt.attempt };
   const hasSecret = violations.some(({ rule }) => rule === 'secret');
   const diff =
