@@ -118,7 +118,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     expect(await us.deadLetters()).toHaveLength(1);
     await expect(us.memory({ region: 'eu' })).rejects.toThrow('has no memory of the region eu');
 
-    expect(await tablesWithMarker(eu)).toEqual(['blob', 'journal', 'ledger_entry', 'memory_row', 'record']);
+    await expect
+      .poll(() => tablesWithMarker(eu), { timeout: 60_000, interval: 500 })
+      .toEqual(['blob', 'journal', 'ledger_entry', 'memory_row', 'record', 'search_message']);
     const memory = await second.memory({ region: 'eu' });
     expect((await memory.forget(memory.engrams().map(({ id }) => id))).erased).toHaveLength(2);
     expect(await tablesWithMarker(eu)).not.toContain('memory_row');

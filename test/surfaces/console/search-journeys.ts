@@ -38,7 +38,7 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     await ui.see(/500 at shop \/ ship.*continues at "book courier".*keeps "charge card"/s, 'dialog');
     await look('dead-letters-confirm');
     await ui.press('Retry 500');
-    await ui.see(/^500 resubmitted/m, 'dialog');
+    for (const hundreds of ['[1-5]', '[3-5]', '5']) await ui.see(new RegExp(`^${hundreds}00 resubmitted`, 'm'), 'dialog');
     await ui.press('Close');
     await expect.poll(() => world.booked.length, PATIENT).toBe(502);
     expect([world.charged.length, new Set(world.charged).size, new Set(world.booked).size]).toEqual([504, 504, 502]);
