@@ -78,6 +78,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     expect([await recall('ann'), await recall('bob')]).toEqual([[], ['note Zanzubar']]);
   });
 
+  it('an erasure that fails before it deletes the blobs finds them again', async () => {
+    const place = await newPlace();
+    const app = await place.open(shop());
+    await visit(app, 'ann', 'Quixobar');
+    const { database } = await place.cluster.link();
+    await database.query('CREATE RULE kept AS ON DELETE TO skein.blob DO INSTEAD NOTHING');
+    expect((await app.forgetUser('ann')).unreached).not.toEqual([]);
+    await database.query('DROP RULE kept ON skein.blob');
+    expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
   it('a user is erased again after the database is restored', async () => {
     const place = await newPlace();
     const { store } = place.cluster;

@@ -27,6 +27,7 @@ import { readLinks, recordsOf, UNINDEXED, UserData } from './user-data.ts';
 const BATCH = 1000; // of records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
 const MARK = 'erasure/';
+const BLOB_MARK = 'blob/';
 const STATE_POLLS = 50;
 /** What stands for a message that has not ended. */
 const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox', 'outbound']);
@@ -107,6 +108,7 @@ class PartitionEraser {
     }
     if (await this.#data.everHadUnindexed()) this.#unreached.add(UNINDEXED);
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
+    await this.#rememberBlobs();
     // The ledger comes first, so that the history verifies wherever a crash interrupts this.
     for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
@@ -120,6 +122,7 @@ class PartitionEraser {
   async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
     await this.#store.sweepBlobs(blobs, at);
+    await this.#remove(await this.#blobMarks());
     await this.#store.scrub();
     if (outcome === 'erased') {
       const chosen = new Set([...message, ...cause, ...agent]);
@@ -218,6 +221,19 @@ class PartitionEraser {
 
   #record(body: object): Promise<unknown> {
     return this.#writer.apply({ do: 'erase', user: this.#subject.user, entry: { kind: 'erasure', body: body as Json } });
+  }
+
+  /** The journal is about to lose their names, which an interrupted erasure needs again. In hexadecimal, a name would keep its blob. */
+  async #rememberBlobs(): Promise<void> {
+    const { user } = this.#subject;
+    const marks = Array.from(this.#blobs, (name) => `${BLOB_MARK}${user}/${Buffer.from(name, 'hex').toString('base64url')}`);
+    for (const { key } of await this.#blobMarks()) this.#blobs.add(Buffer.from(key.split('/')[2]!, 'base64url').toString('hex'));
+    for (const batch of batches(marks, 100))
+      await Promise.all(batch.map((mark) => this.#writer.apply({ do: 'erase', user, mark }))); // oxlint-disable-line no-await-in-loop -- bounded batches
+  }
+
+  #blobMarks(): Promise<StoredWrite[]> {
+    return Array.fromAsync(recordsOf(this.#store, [FLOW_ROOM, USER_TABLE], `${BLOB_MARK}${this.#subject.user}/`));
   }
 
   #noteBlobs(text: string): void {

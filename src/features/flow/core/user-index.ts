@@ -7,6 +7,7 @@
  *   user/<hash>/agent/<name>     an agent that takes their data out of the fleet
  *   writer/<owner>/<hash or ->   who has written a state
  *   unindexed/<hash>             the user had messages from before their contract named a user
+ *   blob/<hash>/<name>           a blob that the user's erasure has yet to delete
  *   erasure/<time>-<hash>        an erasure that is complete
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
