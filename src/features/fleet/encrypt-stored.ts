@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { hostId } from '../../platform/host-address.ts';
 import { witnessOf } from '../../runtime/embedded/places.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { encryptColumns, encryptFiles, STORE_COLUMNS } from '../../runtime/embedded/store/encrypt-existing.ts';
+import { encryptColumns, encryptFiles, STORE_COLUMNS } from './io/encrypt-existing.ts';
 import { dataKeyOf, markAllEncrypted } from '../../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../../runtime/embedded/store/erasable.ts';
 import { rebuildStore, withClosedStore } from '../../runtime/embedded/store/prune-closed.ts';

@@ -190,7 +190,15 @@ export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './warden/login-copies.ts';
 export { hasLayers, layersOnDisk, viewStore } from './warden/sandbox.ts';
 export { attempt, entriesOf } from './warden/state-view.ts';
-export { dataKeyOf, encryptDirectory, hasPlainText, markAllEncrypted, isEncrypted, KEY_FILE } from './store/encryption.ts';
+export {
+  type DataKey,
+  dataKeyOf,
+  encryptDirectory,
+  hasPlainText,
+  markAllEncrypted,
+  isEncrypted,
+  KEY_FILE,
+} from './store/encryption.ts';
 export { keyMissing, localMasterKey } from './crypto/master-key.ts';
 export { blobsOfRecord, type JournalVerdict, JournalCheck } from './store/journal-check.ts';
 export {
@@ -204,7 +212,6 @@ export {
   withoutParts,
 } from './store/journal-parts.ts';
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
-export { encryptColumns, encryptFiles, STORE_COLUMNS } from './store/encrypt-existing.ts';
 export { unpackWritesTo } from './store/packing.ts';
 export { searchFile, searchInMemory } from './store/search-file.ts';
 export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';

@@ -1,4 +1,4 @@
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createReadStream, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { found, newHome, opened } from './embeddings-server.ts';
@@ -65,6 +65,11 @@ it('text that was pasted from a terminal or a web page is found by its words', a
   await memory.import(write('a.md', '\u001B[32m- \u001B[1mDeploy\u001B[0m first\n\nAsk\u00A0O’Brien\u00A0twice'));
   expect(await found(memory, 'deploy')).toEqual(['Rules: Deploy first']);
   for (const word of ["O'Brien", 'twice']) expect(await found(memory, word)).toHaveLength(1);
+});
+
+it('a stream that fails at once is reported', async () => {
+  const { folder, memory } = await vault();
+  await expect(memory.import(createReadStream(join(folder, 'missing.md')))).rejects.toThrow('ENOENT');
 });
 
 it('a reranker changes the order, and one that fails is a gap', async () => {

@@ -1,7 +1,7 @@
 /** The options that `command` and `worker` share, and the processes that each agent has to end when its fleet closes. */
 import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { Program, type ProgramSpec } from '../io/index.ts';
+import { Program, type ProgramSpec } from '../io/program.ts';
 
 /** Where and with what a program runs. */
 export interface ProgramOptions {

@@ -3,7 +3,6 @@ import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { blobOf } from '../../../core/protocol/stored-payload.ts';
-import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
 import { messageFrom, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
@@ -64,7 +63,7 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
       unreached.push(`a state of the agent ${owner.split('/')[0]} is left out, because messages of others have written it too`);
     else {
       const { text } = await readState(
-        store.blobs as Blobs,
+        store.blobs,
         parts.map(({ value }) => JSON.parse(value) as StatePart),
         `the state of ${owner}`,
       );

@@ -5,9 +5,8 @@ import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../..
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
 import { noteKey, sourceOf, sourcesIn } from './note-keys.ts';
-import { isRereadable, type Located, readPath, readStream } from './sources.ts';
+import type { Located } from './sources.ts';
 import type { ImportedNote, NotesPage, Stored, TransferAccess } from './store.ts';
-import { compareEarlierNotes } from './earlier-notes.ts';
 
 const BATCH_ENTRIES = 128;
 const BATCH_CHARS = 500_000;
@@ -82,6 +81,8 @@ export async function importMemories(
   };
   checkOptions<ImportOptions>('import', options, rules);
   const paths = pathsOf(source);
+  if (source instanceof Readable) source.on('error', () => {}); // it may fail before it is read, and reading reports that
+  const { isRereadable } = await import('./sources.ts');
   if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) await checkAll(read(source, options.format));
   const run = new Import(access, agent, options);
   try {
@@ -108,6 +109,7 @@ async function* read(source: ImportSource, format: TransferFormat | undefined): 
     for await (const value of source as AsyncIterable<unknown>) yield { file: null, line: ++line, value, where: `entry ${line}` };
     return;
   }
+  const { readPath, readStream } = await import('./sources.ts');
   for (const path of paths ?? [null]) {
     const values = path === null ? readStream(source as Readable, format ?? null, null, null) : readPath(path, format);
     // oxlint-disable-next-line no-await-in-loop -- one file at a time
@@ -214,6 +216,7 @@ class Import {
       }
       after = next;
     }
+    const { compareEarlierNotes } = await import('./earlier-notes.ts');
     const { outdated, doubtful } = compareEarlierNotes(earlier, this.#current);
     for (const name of doubtful)
       this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');

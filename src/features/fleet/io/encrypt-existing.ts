@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
-import { storeError } from './database.ts';
-import type { DataKey } from './encryption.ts';
+import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
+import { storeError } from '../../../runtime/embedded/store/database.ts';
+import type { DataKey } from '../../../runtime/embedded/store/encryption.ts';
 
 const BUSY_MS = 30_000;
 
