@@ -14,6 +14,7 @@ import { Batch } from '../../src/features/fleet/search/batch.ts';
 import type { Entry, Secret } from '../../src/features/fleet/search/entry.ts';
 import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
 import { Deployments, requireFleet, searchMessages } from '../../src/operations/index.ts';
+import { openRuns } from '../../src/runs.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
 
 export interface Setting {
@@ -44,7 +45,14 @@ const FILTERS: Readonly<Record<string, (n: number, size: number, start: number) 
 
 export async function measureSearch(setting: Setting): Promise<readonly Measurement[]> {
   const { home, store } = setting.open;
-  const deployments = new Deployments({ cwd: home, env: {}, home, cluster: store === undefined ? {} : { store } });
+  const deployments = new Deployments({
+    cwd: home,
+    env: {},
+    home,
+    hasRuns: false,
+    openRepository: openRuns,
+    cluster: store === undefined ? {} : { store },
+  });
   try {
     const cost = await measureCost(setting, deployments);
     return [...(await measureLatency(setting, deployments)), ...cost];

@@ -6,7 +6,7 @@ const MARKUP = '<img src=x onerror=alert(1)>';
 
 function List({ query }) {
   const items = ui.usePaged(ui.withQuery('/items', { q: query.q }), { pace: 'live', limit: 3 });
-  const remove = (item) => (comment) => ui.api.post(path`/items/${item.id}`, { comment });
+  const remove = (item) => (comment) => ui.post('/items/{id}', { id: item.id }, { comment });
   const columns = [
     { title: 'Item', cell: (item) => item.id },
     { title: 'Text', kind: 'wide', cell: () => MARKUP },
@@ -92,7 +92,7 @@ function Item({ params, query }) {
   return (
     <>
       <ui.PageHeader title={params.id} trail={[['Items', link('/inbox')]]} status={<ui.Badge tone="busy">running</ui.Badge>}>
-        <ui.Action label="Retry" role="operator" kind="primary" run={() => ui.api.post('/items/missing')} />
+        <ui.Action label="Retry" role="operator" kind="primary" run={() => ui.post('/items/missing', {})} />
       </ui.PageHeader>
       <ui.Stats items={stats} />
       <ui.Tabs

@@ -35,13 +35,6 @@ export const recoveries: Recover[] = [];
 export const signedOut = new Store(false);
 export const UNREACHABLE: Problem = { status: 0, code: 'unreachable', detail: 'The server has stopped or is unreachable.' };
 
-export const api = {
-  get: <T>(path: string): Promise<T> => call(`/api/v1${path}`),
-  post: <T>(path: string, body: unknown = {}, headers: ApiRequest['headers'] = {}): Promise<T> =>
-    call(`/api/v1${path}`, { method: 'POST', body, headers }),
-  delete: <T>(path: string): Promise<T> => call(`/api/v1${path}`, { method: 'DELETE' }),
-};
-
 /** The JSON of any URL of this server. Throws an `ApiError`. */
 export async function call<T>(url: string, request?: ApiRequest): Promise<T> {
   return (await (await send(url, request)).json()) as T;

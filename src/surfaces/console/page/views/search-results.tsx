@@ -46,7 +46,7 @@ export function MessageTable({ paged, empty, showsFleet = false }: MessageTableP
       columns={columns}
       empty={empty}
       rowKey={({ fleet, agent, id }) => `${fleet}/${agent}/${id}`}
-      href={({ fleet, id }) => (fleet === null ? link('/inbox') : messageLink(fleet, id))}
+      href={({ fleet, id }) => (fleet === null ? link('/inbox', { kind: 'dead-letter', each: 1 }) : messageLink(fleet, id))}
     />
   );
 }
