@@ -18,7 +18,7 @@ import { openRuns } from '../../src/runs.ts';
 import type { Measurement } from '../../tools/bench/measurement.ts';
 
 export interface Setting {
-  readonly open: OpenFleetOptions;
+  readonly open: OpenFleetOptions & { readonly home: string };
   /** Runs `work` while nobody can write to the index of the fleet `busy`. */
   readonly whileLocked: (work: () => Promise<number>) => Promise<number>;
 }

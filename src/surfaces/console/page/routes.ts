@@ -9,7 +9,7 @@ export type Schema<Name extends keyof components['schemas']> = components['schem
 /** A path below `/api/v1` whose response is a `T`. */
 export type Endpoint<T> = string & { readonly response?: T };
 
-type Method = 'get' | 'post' | 'delete';
+type Method = 'get' | 'post';
 type Routes<M extends Method> = {
   [P in keyof paths as paths[P][M] extends object ? (P extends `/api/v1${infer Rest}` ? Rest : never) : never]: paths[P][M];
 };
@@ -26,10 +26,10 @@ export function endpoint<P extends keyof Routes<'get'>>(
   route: P,
   ...[values]: object extends Arguments<Routes<'get'>[P]> ? [Arguments<Routes<'get'>[P]>?] : [Arguments<Routes<'get'>[P]>]
 ): Endpoint<Result<Routes<'get'>[P]>> {
-  return fillPath(route, values ?? {}) as Endpoint<never>;
+  return fillPath(route, values ?? {});
 }
 
-/** Throws an `ApiError`, as `post` and `remove` do. */
+/** Throws an `ApiError`, as `post` does. */
 export function get<T>(path: Endpoint<T>): Promise<T> {
   return call(`/api/v1${path}`);
 }
@@ -41,13 +41,6 @@ export function post<P extends keyof Routes<'post'>>(
   headers: ApiRequest['headers'] = {},
 ): Promise<Result<Routes<'post'>[P]>> {
   return call(`/api/v1${fillPath(route, values)}`, { method: 'POST', body: body ?? {}, headers });
-}
-
-export function remove<P extends keyof Routes<'delete'>>(
-  route: P,
-  values: Arguments<Routes<'delete'>[P]>,
-): Promise<Result<Routes<'delete'>[P]>> {
-  return call(`/api/v1${fillPath(route, values)}`, { method: 'DELETE' });
 }
 
 function fillPath(route: string, values: object): string {

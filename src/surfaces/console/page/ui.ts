@@ -1,7 +1,7 @@
 /** Everything that a view needs. */
 export { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 export { formatDuration } from '../../../core/kernel/duration.ts';
-export { api, ApiError, call, type Problem, problemOf } from './api.ts';
+export { ApiError, call, type Problem, problemOf } from './api.ts';
 export type { Area, ViewProps } from './area.ts';
 export { Action, type ActionProps, useAction } from './components/action.tsx';
 export { Dialog, toast } from './components/dialog.tsx';
@@ -20,4 +20,4 @@ export { useShortcut } from './keyboard.ts';
 export { type Page, type Paged, type Resource, useData, useLive, usePaged } from './resources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
 export { type Role, useRefusal, useSession } from './session.ts';
-export { type Endpoint, endpoint, get, post, remove, type Schema } from './routes.ts';
+export { type Endpoint, endpoint, get, post, type Schema } from './routes.ts';

@@ -98,7 +98,7 @@ function Copy({ text, label }: { readonly text: () => string; readonly label: st
     }
   };
   return (
-    <button type="button" class="copy" aria-label={`Copy ${label}`} onClick={copy}>
+    <button type="button" class="copy" aria-label={`Copy ${label}`} onClick={() => void copy()}>
       Copy
     </button>
   );

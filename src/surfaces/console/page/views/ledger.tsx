@@ -74,7 +74,7 @@ function Ledgers(): View {
   return (
     <>
       <PageHeader title="Ledger" lede="The signed record of what each fleet, run and memory did.">
-        <button type="button" class="button primary" aria-busy={isPending} onClick={() => start(verify)}>
+        <button type="button" class="button primary" aria-busy={isPending} onClick={() => void start(verify)}>
           {isPending ? 'Verifying…' : 'Verify all'}
         </button>
       </PageHeader>

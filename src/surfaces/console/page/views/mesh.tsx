@@ -190,7 +190,7 @@ function Ask(): View {
   return (
     <>
       <div class="row">
-        <form class="search" onSubmit={ask}>
+        <form class="search" onSubmit={(event) => void ask(event)}>
           <input
             type="search"
             aria-label="Ask or command"
