@@ -149,7 +149,7 @@ async function measureCost({ open, whileLocked }: Setting, deployments: Deployme
   const [blocked, working]: [number[], number[]] = [[], []];
   for (let round = 0; round < WINDOWS; round++) {
     blocked.push(await whileLocked(window));
-    await sleep(1000); // the indexer takes the wait for work, and rests
+    await sleep(2000); // the indexer takes the wait for work, and rests
     working.push(await window());
   }
   load.isOver = true;

@@ -6,7 +6,7 @@ import {
   OPEN_POSITION,
   POSITIONS_PER_MS,
 } from '../../../runtime/embedded/store/search-tables.ts';
-import { isListed } from '../inspect/rows.ts';
+import { isFinal, isListed } from '../inspect/rows.ts';
 import type { MessageCommit } from './commits.ts';
 import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, termsOf } from './entry.ts';
 
@@ -54,6 +54,12 @@ export class Batch {
       if (known?.letter === key) this.#rows.set(item, { ...known, letter: letter && key });
       else if (letter !== null && letterAgent(letter) !== undefined) this.#fail(letter, ended);
     }
+  }
+
+  put(at: number, id: string, entry: Entry): void {
+    this.position = Math.max(this.position, Math.floor(at) * POSITIONS_PER_MS);
+    const position = this.#next() + (isFinal(entry.state) ? 0 : OPEN_POSITION);
+    this.#rows.set(`${entry.agent}/${id}`, { position, id, letter: null, entry });
   }
 
   changes(secret: Secret, prunedBefore: number): Pick<IndexChange, 'removed' | 'added'> {

@@ -64,7 +64,7 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
   return commit;
 }
 
-function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, string | undefined>): Entry {
+export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, string | undefined>): Entry {
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };

@@ -10,8 +10,8 @@ import { type MessageCommit, readCommits } from './commits.ts';
 import type { Secret } from './entry.ts';
 
 /** While a partition commits, background indexing rests this many times as long as it has worked. */
-const REST_PER_WORK = 9;
-const REST_MS_MAX = 1000;
+const REST_PER_WORK = 19;
+const REST_MS_MAX = 2000;
 
 interface IndexerState {
   /** The key of the terms' hashes. */

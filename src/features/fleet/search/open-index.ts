@@ -8,6 +8,7 @@ import { type Indexed, parseRow } from './batch.ts';
 import { hashTerm, TERMS } from './entry.ts';
 import { type MessageFilter, storedForms } from './filter.ts';
 import { catchUp, type IndexProgress } from './indexer.ts';
+import { indexWithoutJournal } from './unjournaled.ts';
 
 export interface OpenIndex extends IndexProgress {
   readonly ledger: string;
@@ -30,7 +31,13 @@ export async function withIndexes<T>(
   const opening = partitions.map(async (partition) => {
     const stored = partition.openSearch();
     try {
-      return await update(partition, stored);
+      const hasCommits = (await partition.ledgerLength()) > 0;
+      const index = await update(partition, stored);
+      if (!hasCommits || index.at > 0 || index.prunedBefore > 0 || !index.isCurrent) return index;
+      const tables = searchInMemory(stored);
+      opened.push(tables);
+      const problem = 'this flow keeps no journal, so finished messages have no keys, users or attributes';
+      return (await indexWithoutJournal(partition, tables, index.secret)) ? { ...index, tables, problem } : index;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       // The reader may lack the permission to write, or the disk may be full. If the store has failed, this fails too.

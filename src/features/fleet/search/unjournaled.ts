@@ -1,0 +1,30 @@
+/** Indexes a flow that keeps no journal, for one search. Of a finished message, the ledger knows neither keys nor attributes. */
+import { decisionsAmong } from '../../../platform/host-decisions.ts';
+import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
+import { FLOW_ROOM, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';
+import type { PartitionReader } from '../inspect/source.ts';
+import { Batch } from './batch.ts';
+import { itemEntry } from './commits.ts';
+import type { Entry, Secret } from './entry.ts';
+
+const PAGE = 2000;
+
+/** Fills the empty `tables`, and returns whether there is any message. */
+export async function indexWithoutJournal(partition: PartitionReader, tables: SearchTables, secret: Secret): Promise<boolean> {
+  const found: { readonly at: number; readonly id: string; readonly entry: Entry }[] = [];
+  const items = await partition.records({ room: FLOW_ROOM, table: ITEM_TABLE, prefix: '', limit: Number.MAX_SAFE_INTEGER });
+  for (let from = 0, length = await partition.ledgerLength(); from < length; from += PAGE) {
+    const entries = await partition.entries(from, PAGE); // oxlint-disable-line no-await-in-loop -- page by page
+    for (const { at, body } of decisionsAmong(entries)) {
+      const { message: id, agent = '', took: type = '', detail: error } = body as Readonly<Record<string, string | undefined>>;
+      const state = 'said' in body ? 'completed' : 'gave_up' in body ? 'failed' : 'cancelled' in body ? 'cancelled' : null;
+      if (id !== undefined && state !== null) found.push({ at, id, entry: { agent, type, state, error } });
+    }
+  }
+  for (const { key, value } of items)
+    found.push({ at: (value as unknown as ItemRecord).at, id: key.slice(-32), entry: itemEntry(key, value, new Map()) });
+  const batch = new Batch([], 0);
+  for (const { at, id, entry } of found.toSorted((a, b) => a.at - b.at)) batch.put(at, id, entry);
+  await tables.write({ revision: 0, at: 0, state: '', ...batch.changes(secret, 0) });
+  return found.length > 0;
+}
