@@ -2,7 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { AGENT_STATES } from '../../features/mesh/index.ts';
-import type { Boot } from './page/data.ts';
+import type { Boot } from './page/cells.ts';
 import { palette, TOKENS } from './theme.ts';
 
 export const PAGE_POLICY = [

@@ -115,7 +115,7 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
   const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
   const jsonOf = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
-    const wrong = options.checkResponses === true ? violations(route.response, JSON.parse(json)) : [];
+    const wrong = options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
     if (wrong.length > 0) throw new Error(`the response of ${route.id} violates its schema: ${wrong.join('; ')}`);
     return json;
   };
@@ -148,6 +148,13 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
         if (!signal.aborted) yield failure(error, signal);
       }
     })(),
+  );
+}
+
+/** A copy of the schema that also refuses undocumented fields. */
+function withoutExtraFields(schema: object): object {
+  return JSON.parse(JSON.stringify(schema), (_, part) =>
+    part?.type === 'object' && part.properties !== undefined ? { additionalProperties: false, ...part } : part,
   );
 }
 

@@ -70,3 +70,11 @@ function fill(pixels: Uint8Array, width: number, x: number, y: number, cell: num
       pixels[(y + dy) * width + x + dx] = color;
     }
 }
+
+/** The map's colours and names, which the server embeds in the page. */
+export interface Boot {
+  /** By number of a pixel, light and dark. */
+  readonly palettes: readonly [readonly string[], readonly string[]];
+  readonly states: readonly string[];
+  readonly classes: readonly string[];
+}

@@ -1,5 +1,6 @@
 /** One operation in two pictures: who was told when so that all are ready at T, and when they were there. */
-import type { Boot, Operation } from './data.ts';
+import type { Boot } from './cells.ts';
+import type { Operation } from './data.ts';
 import { whole, type View } from './figures.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 

@@ -1,8 +1,8 @@
 /** The map of the mesh on a canvas, drawn when something changed: some 2 ms for 30,000 agents. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { type CellMap, cellMap, type SectorBox } from './cells.ts';
+import { type Boot, type CellMap, cellMap, type SectorBox } from './cells.ts';
 import type { View } from './figures.ts';
-import type { Boot, Mesh } from './data.ts';
+import type { Mesh } from './data.ts';
 
 export function decode(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));

@@ -2,7 +2,8 @@
 import { act, Said } from '../act.tsx';
 import { Arrival, Formation } from '../charts.tsx';
 import { isDark } from '../color-scheme.ts';
-import type { Answer, Boot, Mesh } from '../data.ts';
+import type { Boot } from '../cells.ts';
+import type { Answer, Mesh } from '../data.ts';
 import { decode, MeshMap } from '../map.tsx';
 import { useStore } from '../store.ts';
 import {
