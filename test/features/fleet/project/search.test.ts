@@ -55,7 +55,7 @@ describe('the search in the CLI', () => {
     onTestFinished(() => flow.close());
     for (const plan of ['pass', 'fail', 'wait']) await flow.send(Job, { plan });
     const states = async (...filter) => new Set((await inHome(home)('messages', ...filter)).messages.map(({ state }) => state));
-    await expect.poll(states).toEqual(new Set(['completed', 'failed', 'waiting']));
+    await expect.poll(() => states()).toEqual(new Set(['completed', 'failed', 'waiting']));
     expect(await states('--error', 'no stock')).toEqual(new Set(['failed']));
   });
 
