@@ -5,7 +5,7 @@ import { type FlowReplayed, replayFlow } from 'skein/testing';
 import type { Account } from './account.ts';
 import type { Archive } from './agents/compliance.ts';
 import { portfolio } from './agents/portfolio.ts';
-import { Execution, Session, Valuation } from './contracts.ts';
+import { Execution, Session, Statement, Valuation } from './contracts.ts';
 import { finishInterruptedDrill, type HaltDrill, pullKillSwitch, retryArchive, sendRogueOrder } from './drills.ts';
 import { fileArchive, tradingDesk } from './fleet.ts';
 import { openOperators } from './operators.ts';
@@ -14,6 +14,7 @@ import { PaperVenue, type VenueLogLine } from './paper-venue.ts';
 export interface Published {
   readonly valuations: readonly Valuation[];
   readonly executions: readonly Execution[];
+  readonly statements: readonly Statement[];
 }
 
 export interface Backtest extends Published {
@@ -91,13 +92,14 @@ async function send(desk: RunningFleet, sessions: readonly Session[]): Promise<v
 }
 
 async function readOutputs(desk: RunningFleet): Promise<Published> {
-  const [valuations, executions]: [Valuation[], Execution[]] = [[], []];
+  const [valuations, executions, statements]: [Valuation[], Execution[], Statement[]] = [[], [], []];
   for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000))
     for (const { data } of page.map(({ message }) => message)) {
       if (Valuation.check(data)) valuations.push(data);
       else if (Execution.check(data)) executions.push(data);
+      else if (Statement.check(data)) statements.push(data);
     }
-  return { valuations, executions };
+  return { valuations, executions, statements };
 }
 
 /** Fails all three attempts at the first execution that it is given. */

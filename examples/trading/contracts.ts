@@ -1,5 +1,6 @@
 /** The messages of the desk. Prices and statistics are numbers; cash and sizes are exact decimal text. */
 import { type DataOf, defineContract, Type } from 'skein/fleet';
+import { HEDGE_SUFFIX } from './hedge.ts';
 
 export const SYMBOLS_MAX = 100;
 export const SYMBOL_CHARS_MAX = 100;
@@ -8,6 +9,8 @@ export const PRICE_MAX = 1e9;
 
 const date = Type.String({ pattern: '^[12][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$' });
 const symbol = Type.String({ minLength: 1, maxLength: SYMBOL_CHARS_MAX });
+const instrument = Type.String({ minLength: 1, maxLength: SYMBOL_CHARS_MAX + HEDGE_SUFFIX.length });
+const timing = Type.Enum(['open', 'close']);
 const price = Type.Number({ minimum: PRICE_MIN, maximum: PRICE_MAX });
 const decimal = Type.String({ pattern: '^-?[0-9]+(\\.[0-9]{1,6})?$' });
 const side = Type.Enum(['BUY', 'SELL']);
@@ -18,6 +21,9 @@ export const Session = defineContract(
   'desk.event.session.v1',
   Type.Object({ date, bars: Type.Array(bar, { minItems: 1, maxItems: SYMBOLS_MAX }) }),
 );
+
+/** A session that is newer than the last, with one bar for each symbol. */
+export const Bars = defineContract('desk.event.bars.v1', Type.Object({ date, bars: Type.Array(bar) }));
 
 const view = Type.Object({
   bar,
@@ -49,16 +55,16 @@ const order = Type.Object({
   newSymbol: Type.Boolean(),
   /** The session in which to execute it, which is later than `decidedOn`. */
   date,
-  bar,
+  bar: Type.Object({ symbol: instrument, open: price, close: price }),
 });
 
 const execution = Type.Object({
   orderId: Type.String(),
   date,
   decidedOn: date,
-  symbol,
+  symbol: instrument,
   side,
-  timing: Type.Enum(['open', 'close']),
+  timing,
   status: Type.Enum(['filled', 'partial', 'rejected']),
   size: decimal,
   price: Type.Number(),
@@ -66,10 +72,30 @@ const execution = Type.Object({
   value: decimal,
   fee: decimal,
   slippageBps: Type.Number(),
+  /** The SHA-256 of the desk's policy when the order was cleared. */
+  policyHash: Type.Optional(Type.String()),
 });
 
 export const Order = defineContract('desk.intent.order.v1', order, { result: execution });
+const cleared = { order, policyHash: Type.String() };
+export const ClearedOrder = defineContract('desk.intent.cleared-order.v1', Type.Object(cleared), { result: execution });
+export const RoutedOrder = defineContract('desk.intent.routed-order.v1', Type.Object({ ...cleared, timing }), {
+  result: execution,
+});
 export const Execution = defineContract('desk.event.execution.v1', execution);
+
+/** The positions as they will be after the planned trades, with their present hedges. The result adjusts the hedges. */
+export const Exposure = defineContract(
+  'desk.intent.hedge.v1',
+  Type.Object({
+    date,
+    equity: Type.Number(),
+    positions: Type.Array(Type.Object({ symbol, size: Type.Number(), hedge: decimal, price, volatility: Type.Number() })),
+  }),
+  { result: Type.Array(Type.Object({ symbol: instrument, side, size: decimal, notional: Type.Number(), decisionPrice: price })) },
+);
+/** Why the hedges change: the unhedged volatility as a share of the equity, and the share of the positions to hedge. */
+export const Cover = defineContract('desk.event.cover.v1', Type.Object({ date, risk: Type.Number(), ratio: Type.Number() }));
 
 /** The books at a session's close. */
 export const Valuation = defineContract(
@@ -78,9 +104,25 @@ export const Valuation = defineContract(
     date,
     equity: Type.Number(),
     cash: decimal,
-    positions: Type.Array(Type.Object({ symbol, size: decimal, price })),
+    positions: Type.Array(Type.Object({ symbol: instrument, size: decimal, price })),
     /** How many of the orders decided on this close were cut down by a limit. */
     trimmed: Type.Integer(),
+  }),
+);
+
+const finding = Type.Object({ date, severity: Type.Enum(['notice', 'warning']), text: Type.String() });
+export const Finding = defineContract('desk.event.finding.v1', finding);
+
+/** A month's equity, its deepest fall below the all-time peak, and the findings that arrived since the last statement. */
+export const Statement = defineContract(
+  'desk.event.statement.v1',
+  Type.Object({
+    month: Type.String(),
+    opening: Type.Number(),
+    closing: Type.Number(),
+    peak: Type.Number(),
+    drawdown: Type.Number(),
+    findings: Type.Array(finding),
   }),
 );
 
@@ -89,4 +131,8 @@ export type Bar = Session['bars'][number];
 export type View = DataOf<typeof Signals>['views'][number];
 export type Order = DataOf<typeof Order>;
 export type Execution = DataOf<typeof Execution>;
+/** A trade that is decided, and becomes an order in the next session. */
+export type Ticket = Pick<Order, 'side' | 'size' | 'notional' | 'decisionPrice'> & { readonly symbol: string };
+export type Finding = DataOf<typeof Finding>;
+export type Statement = DataOf<typeof Statement>;
 export type Valuation = DataOf<typeof Valuation>;

@@ -1,7 +1,7 @@
 /** What goes wrong during a backtest, on purpose. None of it changes a trading decision. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type FlowStatus, MessageFailedError, type RunningFleet } from 'skein/fleet';
-import { Order, type Session } from './contracts.ts';
+import { Execution, Order, type Session } from './contracts.ts';
 import { must, type Operators } from './operators.ts';
 import type { PaperVenue } from './paper-venue.ts';
 
@@ -42,7 +42,7 @@ export async function sendRogueOrder({ desk, operators, say }: Stage, { date, ba
 /** Retries what the compliance agent gave up on. Returns how many dead letters that was. */
 export async function retryArchive({ desk, say }: Stage): Promise<number> {
   await desk.settled();
-  const letters = (await desk.deadLetters()).filter(({ type }) => type !== Order.type);
+  const letters = (await desk.deadLetters()).filter(({ type }) => type === Execution.type);
   await Promise.all(letters.map(({ key }) => desk.retry(key)));
   if (letters.length > 0) say(`The compliance archive was down. Dead letters retried after it returned: ${letters.length}.`);
   return letters.length;

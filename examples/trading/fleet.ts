@@ -4,7 +4,12 @@ import { appendFile } from 'node:fs/promises';
 import { fleet, type FleetDefinition } from 'skein/fleet';
 import { type Archive, compliance } from './agents/compliance.ts';
 import { execution } from './agents/execution.ts';
+import { hedger, Hedging } from './agents/hedger.ts';
+import { marketData } from './agents/market-data.ts';
+import { orderRouter } from './agents/order.ts';
+import { policyGuard } from './agents/policy-guard.ts';
 import { portfolio } from './agents/portfolio.ts';
+import { reporter } from './agents/reporter.ts';
 import { risk, SelloffExit } from './agents/risk.ts';
 import { signal } from './agents/signal.ts';
 import { Execution, Valuation } from './contracts.ts';
@@ -23,12 +28,24 @@ export const DEFAULT_SEED = 'a quiet day';
 
 export function tradingDesk({ venue, archive, seed, unattended = false }: DeskOptions): FleetDefinition {
   const rules = unattended ? ['limits'] : ['limits', 'approval'];
+  const policy = rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n');
   return fleet({
     name: 'desk',
-    agents: [signal, risk, portfolio({ alpha: 1, beta: 1, gamma: 1 }), execution(venue, seed), compliance(archive)],
-    outputs: [Execution],
-    policy: rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n'),
-    flags: [SelloffExit],
+    agents: [
+      marketData,
+      signal,
+      risk,
+      portfolio({ alpha: 1, beta: 1, gamma: 1 }),
+      policyGuard(policy),
+      orderRouter(seed),
+      execution(venue),
+      hedger,
+      compliance(archive),
+      reporter,
+    ],
+    outputs: [Execution, Valuation],
+    policy,
+    flags: [SelloffExit, Hedging],
     slo: { p95: 60_000, until: Valuation },
     keepOutputs: 1_000_000,
   });

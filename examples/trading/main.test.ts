@@ -51,6 +51,16 @@ it('reconciles with the venue after a denial, an approval, a dead letter and a h
   expect(impact).toMatchObject({ denial: { count: 1 }, approval: { count: 1 }, halt: { count: 1 } });
 });
 
+it('runs all ten stages, hedges at the venue and reports each month', () => {
+  expect(whole.agents.filter(({ done }) => done > 0)).toHaveLength(10);
+  const hedges = placed('whole').filter(({ order, report }) => order.symbol === `${SYMBOL}:hedge` && report.size !== '0');
+  expect(hedges).toHaveLength(whole.hedge_fills);
+  expect([...new Set(hedges.map(({ order }) => order.side))]).toEqual(['SELL', 'BUY']);
+  expect(whole.statements.map(({ month }) => month)).toEqual(['2009-03', '2009-04', '2009-05', '2009-06', '2009-07']);
+  expect(whole.statements.at(-1).opening).toBe(whole.statements.at(-2).closing);
+  expect(JSON.stringify(whole.statements)).toContain('short sales are to cover');
+});
+
 it('writes a report that needs nothing else and shows a symbol as text', () => {
   const report = project.read('whole/report.html');
   expect(report.match(/<svg/g)).toHaveLength(3);

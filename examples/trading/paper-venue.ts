@@ -6,6 +6,7 @@ import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Account, afterTrade, OPENING_ACCOUNT, sizeOf } from './account.ts';
 import { parseDecimal, toDecimal } from './decimal.ts';
+import { isHedge } from './hedge.ts';
 import { seededRandom } from './random.ts';
 import type { Venue, VenueOrder, VenueReport } from './venue.ts';
 
@@ -71,9 +72,10 @@ export class PaperVenue implements Venue {
   }
 }
 
-/** There is no margin and no short selling: a purchase is cut to the cash, and a sale of more than the position is rejected. */
+/** A purchase is cut to the cash, and only a hedge may be sold short. */
 function fill({ symbol, side, size: wanted, timing, bar }: VenueOrder, account: Account, draw: number): VenueReport {
-  if (draw < REJECTED_SHARE || (side === 'SELL' && parseDecimal(wanted) > parseDecimal(sizeOf(account, symbol)))) return REJECTED;
+  const short = side === 'SELL' && parseDecimal(wanted) > parseDecimal(sizeOf(account, symbol));
+  if (draw < REJECTED_SHARE || (short && !isHedge(symbol))) return REJECTED;
   const price = bar[timing] * (side === 'BUY' ? 1 + HALF_SPREAD : 1 - HALF_SPREAD);
   const liquid = draw < REJECTED_SHARE + PARTIAL_SHARE ? Number(wanted) / 2 : Infinity;
   const most = Math.min(liquid, side === 'BUY' ? Number(account.cash) / (price * (1 + COMMISSION)) : Infinity);

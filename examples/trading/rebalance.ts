@@ -1,14 +1,14 @@
 /** Turns targets into orders: a Kelly sizer proposes each position, a utility decides whether to trade, and A* finds the cash. */
 import { aStar, kellySizer, rankOffers, type UtilityWeights } from 'skein/decide';
 import { type Account, sizeOf } from './account.ts';
-import type { View } from './contracts.ts';
+import type { Ticket, View } from './contracts.ts';
 import { toDecimal } from './decimal.ts';
 import { COMMISSION, HALF_SPREAD } from './paper-venue.ts';
 
 /** The policy denies a larger purchase, whatever this code computes. */
 export const PURCHASE_MAX = 2_000_000;
 
-/** Sizes are shares of the equity. Whatever it learns, the desk never borrows and never sells short. */
+/** Sizes are shares of the equity. Whatever it learns, the portfolio never borrows and never sells short. */
 export const sizer = kellySizer({ min: 0, max: 0.98, fraction: 0.5, halfLife: 500 });
 
 const HORIZON_SESSIONS = 20;
@@ -17,12 +17,7 @@ const DRIFT_MAX = 1.25;
 /** Smaller trades than this share of a symbol's bound are not worth an order. */
 const TRADE_MIN = 0.05;
 
-export interface Trade {
-  readonly symbol: string;
-  readonly side: 'BUY' | 'SELL';
-  readonly size: string;
-  readonly notional: number;
-  readonly decisionPrice: number;
+export interface Trade extends Ticket {
   /** Whether a limit made it smaller than the sizer wanted. */
   readonly trimmed: boolean;
   /** False for a sale that is made only if a purchase needs the cash. */

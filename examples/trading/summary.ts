@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Account, OPENING_ACCOUNT } from './account.ts';
 import type { Backtest } from './backtest.ts';
 import { toDecimal } from './decimal.ts';
+import { isHedge, underlying } from './hedge.ts';
 import type { Prices } from './prices.ts';
 import type { Analysis, Curve } from './report/analysis.ts';
 import { formatNumber, performanceTable, verdict } from './report/figures.ts';
@@ -28,6 +29,8 @@ export function summarize(prices: Prices, backtest: Backtest, analysis: Analysis
     venue,
     equal: isDeepStrictEqual(books, venue),
     fills: analysis.slippage.all.fills,
+    hedge_fills: executions.filter(({ symbol, status }) => isHedge(symbol) && status !== 'rejected').length,
+    statements: backtest.statements,
     orders: {
       trimmed: valuations.reduce((sum, { trimmed }) => sum + trimmed, 0),
       denied: backtest.denied ? 1 : 0,
@@ -84,7 +87,7 @@ export function formatSummary(summary: Summary, analysis: Analysis): string {
     ),
     '',
     verdict(analysis),
-    `${fills} fills, with a mean slippage of ${formatNumber(meanBps, 1)} basis points.`,
+    `${fills} fills, ${summary.hedge_fills} of them hedges, with a mean slippage of ${formatNumber(meanBps, 1)} basis points.`,
     `A more risk-averse portfolio would have decided differently in ${summary.changed_portfolio.differing} sessions.`,
     '',
     ...checksOf(summary).map(([claim, holds]) => `${holds ? 'ok    ' : 'FAILED'}  ${claim}`),
@@ -100,6 +103,7 @@ function figuresOf({ performance, monteCarlo }: Curve, { dates }: Analysis) {
 /** The account at each symbol's last close. */
 function valued({ cash, positions }: Account, { sessions }: Prices) {
   const closes = new Map(sessions.flatMap(({ bars }) => bars.map(({ symbol, close }) => [symbol, close])));
+  for (const { symbol } of positions) closes.set(symbol, closes.get(underlying(symbol))!);
   const held = Array.from(closes, ([symbol, close]) => {
     const size = positions.find((position) => position.symbol === symbol)?.size ?? '0';
     return [symbol, { size, price: String(close) }] as const;

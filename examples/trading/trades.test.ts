@@ -2,8 +2,11 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fleet } from 'skein/fleet';
 import { newHome, opened } from '../../test/features/fleet/running-fleets.ts';
+import { hedger, Hedging } from './agents/hedger.ts';
+import { policyGuard } from './agents/policy-guard.ts';
 import { risk, SelloffExit } from './agents/risk.ts';
-import { Signals } from './contracts.ts';
+import { ClearedOrder, Exposure, Order, RoutedOrder, Signals } from './contracts.ts';
+import { tradingDesk } from './fleet.ts';
 import { PaperVenue } from './paper-venue.ts';
 import { planTrades, proposeTrade, PURCHASE_MAX, sizer } from './rebalance.ts';
 
@@ -58,4 +61,31 @@ it('the third sharp fall ends a position, unless the flag is off', async () => {
   await desk.setFlag(SelloffExit, false);
   await fall(4);
   expect((await desk.outputs()).map(({ message }) => message.data.views[0].long)).toEqual([true, true, false, true]);
+});
+
+it('the hedger brings the volatility down to its target, and closes a hedge that is not needed', async () => {
+  const desk = await opened(fleet({ name: 'desk', agents: [hedger], flags: [Hedging] }));
+  const hedge = (size, volatility, held) =>
+    desk.call(Exposure, {
+      date: '2024-03-01',
+      equity: 1e6,
+      positions: [{ symbol: 'X', price: 100, size, volatility, hedge: held }],
+    });
+  // 2,500 unhedged units at 100 move by 3%, which is 0.75% of the equity.
+  expect(await hedge(10_000, 0.03, '0')).toMatchObject([{ symbol: 'X:hedge', side: 'SELL', size: '7500' }]);
+  expect(await hedge(10_000, 0.03, '-7000')).toEqual([]);
+  expect(await hedge(10_000, 0.005, '0')).toEqual([]);
+  expect(await hedge(0, 0.03, '-0.000249')).toMatchObject([{ side: 'BUY', size: '0.000249' }]);
+  await desk.setFlag(Hedging, false);
+  expect(await hedge(10_000, 0.03, '-7500')).toMatchObject([{ side: 'BUY', size: '7500' }]);
+});
+
+it('no order understates its notional or goes around the guard', async () => {
+  const terms = { id: 'a', side: 'BUY', size: '1000', notional: 1, decisionPrice: 100, newSymbol: false };
+  const order = { ...terms, decidedOn: '2024-03-01', date: '2024-03-04', bar };
+  const guard = await opened(fleet({ name: 'desk', agents: [policyGuard('')] }));
+  await expect(guard.call(Order, order)).rejects.toThrow('is worth 100000');
+  const desk = await opened(tradingDesk({ venue: new PaperVenue(join(newHome(), 'venue.jsonl'), 'test'), seed: 'test' }));
+  await expect(desk.call(ClearedOrder, { order, policyHash: '' })).rejects.toThrow('only-the-guard-clears');
+  await expect(desk.call(RoutedOrder, { order, policyHash: '', timing: 'open' })).rejects.toThrow('only-the-router-executes');
 });

@@ -1,7 +1,7 @@
 /** Decides for each symbol whether to hold it. A LinUCB bandit learns which of three rules suits the state of the market. */
 import { agent } from 'skein/fleet';
 import { linUcb } from 'skein/decide';
-import { type Bar, Session, Signals, type View } from '../contracts.ts';
+import { type Bar, Bars, Signals, type View } from '../contracts.ts';
 
 const bandit = linUcb({ arms: ['hold', 'trend', 'cash'], features: 3, alpha: 0.5 });
 /** A rule is followed for this many sessions, and then rewarded with what it earned. */
@@ -23,22 +23,21 @@ interface Track {
   };
 }
 
-const initial: { date: string; tracks: readonly Track[] } = { date: '', tracks: [] };
+const initial: { tracks: readonly Track[] } = { tracks: [] };
 
 export const signal = agent(
   'signal',
-  { inputs: [Session], outputs: [Signals], order: 'all', state: initial },
+  { inputs: [Bars], outputs: [Signals], order: 'all', state: initial },
   ({ date, bars }, { state, setState, emit }) => {
-    if (date <= state.date) return;
     const tracks = new Map(state.tracks.map((track) => [track.symbol, track]));
-    const views = [...new Map(bars.map((bar) => [bar.symbol, bar])).values()].map((bar): View => {
+    const views = bars.map((bar): View => {
       const before = tracks.get(bar.symbol) ?? firstTrack(bar);
       const change = bar.close / before.close - 1;
       const track = advance(before, bar.close, change);
       tracks.set(bar.symbol, track);
       return { bar, change, volatility: Math.sqrt(track.variance), long: isLong(track), reason: track.term.rule };
     });
-    setState({ date, tracks: [...tracks.values()] });
+    setState({ tracks: [...tracks.values()] });
     emit(Signals, { date, views });
   },
 );

@@ -1,0 +1,29 @@
+/** Sells hedges short when the positions are too volatile, and buys them back when the positions shrink or calm down. */
+import { agent, defineFlag } from 'skein/fleet';
+import { Cover, Exposure, type Ticket } from '../contracts.ts';
+import { toDecimal } from '../decimal.ts';
+import { HEDGE_SUFFIX } from '../hedge.ts';
+import { PURCHASE_MAX } from '../rebalance.ts';
+
+export const Hedging = defineFlag('hedging', { default: true, description: 'Hedge volatile positions' });
+
+/** The target for the standard deviation of one session's profit, as a share of the equity. */
+const VOLATILITY_MAX = 0.0075;
+/** A hedge that is within this share of the position of its target is not worth an order. */
+const TOLERANCE = 0.1;
+
+export const hedger = agent('hedger', { offers: [Exposure], outputs: [Cover] }, async ({ date, equity, positions }, ctx) => {
+  // Adding the risks assumes that all symbols fall together, as they do when a hedge matters.
+  const risk = positions.reduce((sum, { size, price, volatility }) => sum + size * price * volatility, 0) / equity;
+  const ratio = risk > VOLATILITY_MAX && (await ctx.flag(Hedging)) ? 1 - VOLATILITY_MAX / risk : 0;
+  const tickets = positions.flatMap(({ symbol, size: held, hedge, price }): Ticket[] => {
+    const target = -ratio * held;
+    const change = Math.min(target - Number(hedge), (PURCHASE_MAX - 1) / price);
+    const size = change === -Number(hedge) ? hedge.replace('-', '') : toDecimal(Math.abs(change));
+    if (size === '0' || (target !== 0 && Math.abs(target - Number(hedge)) < TOLERANCE * held)) return [];
+    const side = change > 0 ? 'BUY' : 'SELL';
+    return [{ symbol: symbol + HEDGE_SUFFIX, side, size, notional: Number(size) * price, decisionPrice: price }];
+  });
+  if (tickets.length > 0) ctx.emit(Cover, { date, risk, ratio });
+  return tickets;
+});
