@@ -13,6 +13,7 @@ export type {
   MemberSelector,
   MeshMember,
 } from './features/fleet/mesh/types.ts';
+export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from './features/flow/mesh-types.ts';
 export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
 export type {
   Gather,
@@ -24,7 +25,7 @@ export type {
   GatherReply,
   GatherResult,
   HedgeOptions,
-} from './features/mesh/gather/types.ts';
+} from './platform/gather-types.ts';
 export { openMesh } from './features/mesh/open.ts';
 export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from './features/mesh/live-mesh.ts';
 export type { AgentProgram, AgentActions, AgentCall } from './features/mesh/io/index.ts';

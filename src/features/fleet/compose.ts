@@ -7,12 +7,16 @@ import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
 import { toolAgent } from './tool-calls.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
+import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
-interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions'> {
+interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
   readonly shared: SharedFlowOptions;
 }
 
-export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster }: FleetServices): ComposedFleet {
+export function composeFleet(
+  parts: FleetParts,
+  { memory, remote, flags, cluster, mesh, partition = 0 }: FleetServices,
+): ComposedFleet {
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
@@ -20,6 +24,7 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster
     memoryAgent(memory),
     callAgent(remote),
     toolAgent(),
+    meshAgent(mesh, partition),
     ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
   ];
   const accepted = timetables.length > 0 ? [...inputs, ClockReport] : inputs;
@@ -35,6 +40,7 @@ export function composeFleet(parts: FleetParts, { memory, remote, flags, cluster
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),
+          ...meshMethods(ctx, agent.name),
           callback: callbackMethod(name, ctx),
           ...flagMethod(parts.flags, flags, ctx, agent),
         };

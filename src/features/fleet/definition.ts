@@ -78,6 +78,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     ...parts,
     [FLEET_BRAND]: true,
     memoryOptions: () => memoryOptionsOf(memory, embeddings), // a function, so that logging the definition prints no key
+    hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
     replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),

@@ -78,7 +78,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       );
       const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
-      const { options, internals } = definition.compose({ memory, remote: shard, flags });
+      const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh });
       await memory.openIfStored();
       const flow = await host.open(
         { ...options, home, onFailed },

@@ -56,3 +56,21 @@ export function shardName(fleet: string): string {
 export function memoryHost(fleet: string): string {
   return `fleet-${fleet}`;
 }
+
+/** The handler that has started an operation of the mesh. */
+export interface OperationCaller {
+  readonly agent: string;
+  readonly message: string;
+  readonly partition: number;
+}
+
+/** The id names the caller, so that every node knows whose halts, policy and budget apply. */
+export function handlerOperationId({ agent, message, partition }: OperationCaller, call: string): string {
+  return `skein-handler/${agent}/${message}/${partition}/${call}`;
+}
+
+/** Null for an operation that no handler has started. */
+export function operationCaller(id: string): OperationCaller | null {
+  const [, agent, message, partition] = /^skein-handler\/([a-z\d-]+)\/([\da-f]{32})\/(\d+)\//.exec(id) ?? [];
+  return agent === undefined ? null : { agent, message: message!, partition: Number(partition) };
+}

@@ -18,6 +18,7 @@ import type { RemoteCalls } from './remote-calls.ts';
 import type { Schedule, Timetable } from './schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
 import type { UserMethods } from './users/types.ts';
+import type { HandlerMesh } from './mesh/handler-methods.ts';
 
 /** The options that a fleet shares with `openFlow`. */
 export type SharedFlowOptions = Pick<
@@ -79,6 +80,8 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly retention: Retention | undefined;
   /** @internal */
   readonly policy: FleetOptions['policy'];
+  /** @internal */
+  readonly hasBudget: boolean;
   /** @internal */
   readonly memoryOptions: () => Partial<MemoryOptions>;
   /** @internal */
@@ -155,6 +158,9 @@ export interface FleetServices {
   readonly flags?: Pick<FlagStore, 'read'>;
   /** The id of the fleet's cluster, if it has one. */
   readonly cluster?: string;
+  readonly partition?: number;
+  /** Default: actions and gathers fail. */
+  readonly mesh?: HandlerMesh | undefined;
 }
 
 export interface ComposedFleet {

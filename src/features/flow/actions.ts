@@ -1,5 +1,6 @@
 /** The types of an acting agent, which takes part in the coordinated actions of its fleet instead of handling messages. */
 import type { Contract, DataOf } from '../../core/protocol/index.ts';
+import type { SpendReport } from './context.ts';
 
 /** What `prepare`, `commit` and `abort` know about the action. */
 export interface ActionContext {
@@ -13,6 +14,8 @@ export interface ActionContext {
   readonly at: number | null;
   /** Aborted when the member will not commit, and when its time is up. */
   readonly signal: AbortSignal;
+  /** Counts tokens and cost against the fleet's budget, and against those of the handler that asked, if one did. */
+  readonly spend: (spend: SpendReport) => void;
 }
 
 /** The functions of a member that acts on the contracts `A`. `P` is what `prepare` returns. */

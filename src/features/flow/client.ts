@@ -54,6 +54,7 @@ import { acceptSendOptions, aMessageId, idOfName, type SendOptions } from './sen
 import { StreamTails } from './stream-tails.ts';
 import { traceSend } from './tracing.ts';
 import { decodeValue, encodeValue } from './values.ts';
+import { type Charge, ChargeIntent } from './core/budgets.ts';
 
 const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
@@ -74,6 +75,7 @@ export interface Input extends TraceContext {
   readonly idempotencyKey: string;
   /** The only agent that gets it. It has to offer the contract. */
   readonly to?: string;
+  readonly causation?: Id;
   readonly person?: string;
   readonly options?: InputOptions;
 }
@@ -189,7 +191,7 @@ export class FlowClient {
 
   /** Sends an input that `acceptInput` has validated in another process. */
   submit(input: Input): Promise<Receipt> {
-    return this.guard(async () => this.#submit(inputFor(this.#inputs, input.type), input, null));
+    return this.guard(async () => this.#submit(inputFor(this.#inputs, input.type), input, input.causation ?? null));
   }
 
   /** `sent`: the input is still being sent. Watching from the start saves reading the result from the store. */
@@ -250,6 +252,11 @@ export class FlowClient {
       const spoken = { ...controlOnce(key === undefined ? key : `${id}/${key}`), session: sessionOf(person) };
       return (await this.#port.say(contracts.CancelIntent, { id }, spoken)) !== 0;
     });
+  }
+
+  /** A repeated `key` adds nothing. */
+  charge(charge: Charge, key: string): Promise<void> {
+    return this.guard(async () => void (await this.#port.say(ChargeIntent, charge, controlOnce(key))));
   }
 
   settled(): Promise<void> {
@@ -410,7 +417,7 @@ export class FlowClient {
 
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to, options } = input;
-    const subject = to === undefined ? (options === undefined ? '' : subjectWith(options)) : ADDRESSED_PREFIX + to;
+    const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : subjectWith(options);
     // The host forgets a key after a day, but a chosen id is taken for as long as its message is known.
     const known = options?.name === undefined ? null : readParts(this.#port, id);
     known?.catch(noop);

@@ -7,6 +7,8 @@ import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
 import type { MessageId } from './message-id.ts';
 import type { DeliveryOptions } from './send-options.ts';
+import type { GatherResult } from '../../platform/gather-types.ts';
+import type { ActOptions, ActResult, CascadeOptions, CascadeResult, HandlerGatherOptions } from './mesh-types.ts';
 
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
 export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
@@ -178,6 +180,33 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    * const outcome = await result;
    */
   readonly callback: (options?: SignalOptions) => Promise<Callback>;
+  /**
+   * Runs a coordinated action of the fleet's mesh once, and waits durably for its result, which may be an abort. Needs `fleet()`.
+   *
+   * @example
+   * const { decision, counts } = await ctx.act(Switch, { version: 2 }, { quorum: 0.95 });
+   */
+  readonly act: <T, I = never>(
+    contract: Contract<T, unknown, I>,
+    payload: NoInfer<T | I>,
+    options?: Omit<ActOptions, 'idempotencyKey' | 'signal' | 'local'>,
+  ) => Promise<ActResult>;
+  /** Like `act`, in phases. Needs `fleet()`. */
+  readonly cascade: <T, I = never>(
+    contract: Contract<T, unknown, I>,
+    payload: NoInfer<T | I>,
+    options?: Omit<CascadeOptions, 'idempotencyKey' | 'signal'>,
+  ) => Promise<CascadeResult>;
+  /**
+   * Asks every member that offers the contract, and waits durably for a quorum. A missed quorum is a result. Needs `fleet()`.
+   *
+   * @throws MessageFailedError if no member matches.
+   */
+  readonly gather: <T, R, I = never>(
+    contract: Contract<T, R, I>,
+    payload: NoInfer<T | I>,
+    options?: HandlerGatherOptions,
+  ) => Promise<GatherResult<R>>;
   /** Puts a tool call to the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
   readonly authorize: (tool: string, input: unknown, options?: AuthorizeOptions) => Promise<Authorization>;
   /**

@@ -21,6 +21,7 @@ import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
 import { acceptDeliveryOptions, type DeliveryOptions } from './send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from './values.ts';
+import { MESH_TYPE } from './core/plan.ts';
 
 const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
@@ -262,6 +263,8 @@ export class Operations {
     const { execution, environment } = this.#options;
     const what = `the ${contract.type} of a call`;
     const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
+    // An operation of the mesh is known by what it does.
+    const inner = contract.type === MESH_TYPE ? (copies[0] as { readonly kind: string; readonly type: string }) : undefined;
     const begin: Begin = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
@@ -276,13 +279,25 @@ export class Operations {
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
       }
       for (const { part, chars } of partsOf(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
-      void execution.send({ do: 'call', ...operation, concurrency, ...(isRepeated ? { isRepeated } : {}) });
+      void execution.send({
+        do: 'call',
+        ...operation,
+        ...(inner && { type: MESH_TYPE }),
+        concurrency,
+        ...(isRepeated ? { isRepeated } : {}),
+      });
     };
     const decodeEnding: Decode = (ending, parts) => {
       if (ending.error !== undefined) throw errorFrom(ending.error);
       return decode(ending, parts);
     };
-    return execution.start(kind, contract.type, begin, decodeEnding, kind === 'call' ? copies[0] : copies);
+    return execution.start(
+      kind,
+      inner === undefined ? contract.type : `${inner.kind} ${inner.type}`,
+      begin,
+      decodeEnding,
+      kind === 'call' ? copies[0] : copies,
+    );
   }
 
   #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {

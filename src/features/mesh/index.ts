@@ -33,4 +33,4 @@ export type {
   GatherTarget,
   GatherOutcome,
   GatherResult,
-} from './gather/types.ts';
+} from '../../platform/gather-types.ts';

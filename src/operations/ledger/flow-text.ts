@@ -18,6 +18,10 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof approval === 'string' && typeof body['requested'] === 'string')
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
+  if (typeof body['members_of'] === 'string')
+    return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
+  if (typeof body['gather'] === 'string')
+    return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
   if (typeof message !== 'string') return null;
   if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
   if (typeof body['signal'] === 'string')

@@ -59,7 +59,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const memory = plug(await startMemory(node, definition, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
       const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
-      const partitions = plug(await startPartitions(node, definition, { ...services, ofFirst: MESH_LEDGER }));
+      const partitions = plug(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));
       const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
       const directory = dirname(recordPath(home, name));

@@ -27,6 +27,7 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
     clock,
     spinLimitMs,
     warn,
+    spend: sector.spend,
     report: (input) => driver.handle(input),
     vetoOf({ id, action, payload }) {
       const reason = guard.vetoOf({ id, type: action, payload })(agent);

@@ -8,13 +8,16 @@ import type { ActRequest } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../abort.ts';
 import type { GatherMethod } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';
-import type { ActOptions, ActResult, FleetMesh, MeshMember } from './types.ts';
+import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember } from './types.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
+import type { TraceContext } from '../../../core/ports/index.ts';
 
 const CANCEL_MS = 5_000;
 
 /** Each may be repeated. */
 export type MeshRequest = { readonly op: 'mesh' } & (
-  | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean }
+  | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean; readonly trace?: TraceContext }
+  | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   | { readonly do: 'members' }
   | { readonly do: 'heal'; readonly members?: readonly string[] | undefined }
@@ -23,10 +26,11 @@ export type MeshRequest = { readonly op: 'mesh' } & (
 export interface MeshClient extends FleetMesh {
   /** `act` for a caller that does not have the contract. Only the fleet and its members validate the payload. */
   actByType(type: string, payload: unknown, options?: ActOptions): Promise<ActResult>;
+  cascadeByType(type: string, payload: unknown, options?: CascadeOptions): Promise<CascadeResult>;
 }
 
 const someNames = is.listOf(is.text, 1);
-const ACT_RULES: OptionRules<ActOptions> = {
+export const ACT_RULES: OptionRules<ActOptions> = {
   members: someNames,
   labels: anyLabels,
   at: is.rule('a Date or milliseconds since the epoch, at most 24 days ahead', (at) => {
@@ -40,6 +44,12 @@ const ACT_RULES: OptionRules<ActOptions> = {
   local: is.boolean,
   idempotencyKey: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+};
+const { at: _at, local: _local, ...PHASE_RULES } = ACT_RULES;
+export const CASCADE_RULES: OptionRules<CascadeOptions> = {
+  ...PHASE_RULES,
+  strategy: is.oneOf('wave', 'parallel', 'priority-first'),
+  idempotencyKey: is.matching(/^[^\p{C}]{1,190}$/u, '1 to 190 printable characters'),
 };
 
 export function meshOver(
@@ -58,14 +68,34 @@ export function meshOver(
     const request = { ...how, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {
-      return (await unlessAborted(send({ op: 'mesh', do: 'act', request, local }, signal), signal)) as ActResult;
+      return (await unlessAborted(
+        send({ op: 'mesh', do: 'act', request, local, trace: activeTrace() }, signal),
+        signal,
+      )) as ActResult;
     } catch (error) {
       if (signal?.aborted === true) await send({ op: 'mesh', do: 'cancel', id }, AbortSignal.timeout(CANCEL_MS)).catch(() => {});
       throw error;
     }
   };
+  const cascade = async (type: string, payload: unknown, options: CascadeOptions = {}): Promise<CascadeResult> => {
+    checkOptions<CascadeOptions>('cascade', options, CASCADE_RULES);
+    const { runCascade } = await import('./cascade.ts');
+    return runCascade(type, options, {
+      act: (how) => act(type, null, payload, how),
+      members: () => send({ op: 'mesh', do: 'members' }, options.signal) as Promise<readonly MeshMember[]>,
+      hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
+    });
+  };
   return {
     gather,
+    async cascade(contract, payload, options) {
+      checkArgument('cascade', 'contract', contract, anAction);
+      return cascade(contract.type, acceptPayload(payload, contract.type, contract), options);
+    },
+    async cascadeByType(type, payload, options) {
+      checkArgument('cascade', 'type', type, aContractType);
+      return cascade(type, acceptPayload(payload, type), options);
+    },
     async act(contract, payload, options) {
       checkArgument('act', 'contract', contract, anAction);
       return act(contract.type, contract, payload, options);

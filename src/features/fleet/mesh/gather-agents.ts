@@ -1,24 +1,61 @@
 /** The agents of a fleet as members of a gather. Each call is a durable message to that agent alone, so all its limits apply. */
 import { randomUUID } from 'node:crypto';
-import type { Json } from '../../../core/kernel/index.ts';
+import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
-import type { FlowClient } from '../../flow/client.ts';
+import { type FlowClient, type Input, keyOfName } from '../../flow/client.ts';
 import { newId } from '../../flow/real-time.ts';
-import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import type { Cleanups } from './gather-client.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
+import type { Charge } from '../../flow/core/budgets.ts';
+import { idOfName } from '../../flow/send-options.ts';
+import type { HandlerOperation } from './handler-methods.ts';
 
 /** A flow, or the router of a cluster. */
-export type AgentCalls = Pick<FlowClient, 'submit' | 'result' | 'cancel'>;
+export interface AgentCalls extends Pick<FlowClient, 'submit' | 'result' | 'cancel' | 'status'> {
+  charge(charge: Charge, key: string, partition?: number): Promise<void>;
+}
 
-export function agentTarget(agent: Agent, flow: AgentCalls, { type, data }: GatherRequest, cleanups: Cleanups): GatherTarget {
-  const { name } = agent.plan;
+/** The gather of a handler. Its messages have chosen ids, by which a later run finds them. */
+export interface DurableGather extends HandlerOperation {
+  /** Whether it will run again, so that its messages must go on. */
+  isInterrupted(): boolean;
+}
+
+/** The chosen id of a call of a durable gather. `call` is 0, or 1 for the hedge. */
+export function callName(gather: string, agent: string, call: number): string {
+  return `gather-${sha256Hex(gather).slice(0, 32)}-${agent}-${call}`;
+}
+
+export function agentTarget(
+  agent: Agent,
+  flow: AgentCalls,
+  { type, data }: GatherRequest,
+  cleanups: Cleanups,
+  durable?: DurableGather,
+): GatherTarget {
+  const to = agent.plan.name;
+  let calls = 0;
+  // A key of its own, or the contract's idempotency field would make all calls one message.
+  const identity = (): Omit<Input, 'type' | 'value'> => {
+    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}` };
+    const { agent: from, user, correlation } = durable;
+    const name = callName(durable.id, to, calls++);
+    return {
+      id: idOfName(name),
+      idempotencyKey: keyOfName(name)!,
+      causation: correlation,
+      options: { name, from, to, ...(user && { user }) },
+    };
+  };
   return {
-    name,
+    name: to,
     idempotent: agent.isIdempotent,
     async call(signal) {
-      // A key of its own, or the contract's idempotency field would make all calls one message.
-      const sent = flow.submit({ type, value: data as Json, id: newId(), idempotencyKey: `gather/${randomUUID()}`, to: name });
-      signal.addEventListener('abort', () => cleanups.add(sent.then(({ id }) => flow.cancel(id))));
+      const sent = flow.submit({ type, value: data as Json, to, ...identity(), ...activeTrace() });
+      signal.addEventListener('abort', () => {
+        if (durable?.isInterrupted() !== true) cleanups.add(sent.then(({ id }) => flow.cancel(id)));
+      });
       return flow.result((await sent).id, signal);
     },
   };

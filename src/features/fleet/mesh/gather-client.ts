@@ -1,5 +1,5 @@
 /** The calling side of `gather-wire.ts`. */
-import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { gatherFrom, type GatherMethod } from './gather-method.ts';
 import type { CallOutcome, GatherExchange, OpenedSession, SessionAddress, SessionRequest } from './gather-wire.ts';
 

@@ -4,7 +4,8 @@ import { checkArgument } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { startGather } from '../../mesh/gather/engine.ts';
-import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../mesh/gather/types.ts';
+import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../platform/gather-types.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
 
 /** The type of `mesh.gather`. */
 export interface GatherMethod {
@@ -28,7 +29,7 @@ export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMe
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
       const type = contract?.type ?? (given as string);
-      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract) };
+      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace() };
     };
     const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
     return startGather<never>({ request, source, accept, closed }, options);

@@ -1,6 +1,6 @@
 /** The serving side of `gather-wire.ts`: the calls of one gather that runs in another process. */
 import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
-import type { GatherTarget } from '../../mesh/gather/types.ts';
+import type { GatherTarget } from '../../../platform/gather-types.ts';
 import { fitting } from '../partition/requests.ts';
 import type { CallOutcome, SessionRequest } from './gather-wire.ts';
 

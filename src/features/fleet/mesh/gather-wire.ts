@@ -2,7 +2,7 @@
  * How a gather calls members in another process: a client those of a fleet, and a node those of another node. The gather opens a
  * session there, sends its calls in batches and polls for their outcomes. Every request may be repeated without repeating a call.
  */
-import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 
 export type GatherWireRequest = { readonly op: 'gather' } & (
   | { readonly do: 'open'; readonly request: GatherRequest; readonly isLocal: boolean }

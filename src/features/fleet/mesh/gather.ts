@@ -1,24 +1,30 @@
 /** The gathers of a fleet's process: its own, and those that clients and other nodes relay through it. */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
-import { ClosedError, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { CancelledError, ClosedError, getField, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { decodeError, type FleetAnswer } from '../wire.ts';
 import type { Answerers } from './answerers.ts';
-import { type AgentCalls, agentTarget } from './gather-agents.ts';
+import type { AgentCalls, DurableGather } from './gather-agents.ts';
 import { Cleanups, remoteTargets } from './gather-client.ts';
 import { acceptAnswer, gatherFrom, type GatherMethod } from './gather-method.ts';
-import { GatherSession } from './gather-session.ts';
+import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
+import type { MeshAccounts } from './accounts.ts';
+import { gatheredContracts, type HandlerOperation } from './handler-methods.ts';
+import type { HandlerGatherOptions } from './types.ts';
+import { startGather } from '../../mesh/gather/engine.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
 
 export interface FleetGathersOptions {
   readonly agents: readonly Agent[];
   readonly flow: Promise<AgentCalls>;
   /** The members that have joined through this process. */
   readonly joined: Answerers;
+  readonly accounts: () => Promise<MeshAccounts>;
   readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
 }
 
@@ -56,6 +62,29 @@ export class FleetGathers {
     return session.answer(request);
   }
 
+  run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
+    const { id, type, data } = operation;
+    const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
+    const closed = this.#closed.signal;
+    const isInterrupted = (): boolean => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError));
+    const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer as Json, field!));
+    return startGather(
+      {
+        request: () => ({ id, type, data, trace: activeTrace() }),
+        source: (request, ended) => this.#targets(request, false, ended, { ...operation, isInterrupted }),
+        accept: (answer, member) => acceptAnswer(answer, member, gatheredContracts.get(`${operation.agent} ${type}`)),
+        closed,
+      },
+      { ...options, signal, ...(field && { agreeOn }) },
+    );
+  }
+
+  async abort({ id, type }: HandlerOperation): Promise<void> {
+    const [{ callName }, flow] = await Promise.all([import('./gather-agents.ts'), this.#options.flow]);
+    const offering = this.#options.agents.filter(({ offers }) => offers.some((one) => one.type === type));
+    await Promise.all(offering.flatMap(({ plan }) => [0, 1].map((call) => flow.cancel(callName(id, plan.name, call)))));
+  }
+
   /** Call it while the flow is still open: a call that is not cancelled would resume at the next start. */
   close(): Promise<void> {
     this.#closed.abort(new ClosedError('the fleet is closed'));
@@ -65,6 +94,7 @@ export class FleetGathers {
 
   async #open(request: GatherRequest, isLocal: boolean): Promise<OpenedSession> {
     const [session, ended] = [randomUUID(), new AbortController()];
+    const { GatherSession } = await import('./gather-session.ts');
     const targets = await this.#targets(request, isLocal, ended.signal);
     this.#closed.signal.throwIfAborted();
     if (targets.length === 0) return null;
@@ -75,12 +105,14 @@ export class FleetGathers {
   }
 
   /** `isLocal`: without the agents and the members of other nodes. */
-  async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal): Promise<GatherTarget[]> {
+  async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
     const { agents, joined } = this.#options;
     const { id, type } = asked;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
     const contract = offering[0]?.offers.find((one) => one.type === type);
-    const request = contract === undefined ? asked : { id, type, data: acceptPayload(asked.data, type, contract) };
+    const request = contract === undefined ? asked : { ...asked, data: acceptPayload(asked.data, type, contract) };
+    const [{ agentTarget }, accounts] = await Promise.all([import('./gather-agents.ts'), this.#options.accounts()]);
+    if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
     const [flow, members, elsewhere] = await Promise.all([
       this.#options.flow,
       joined.list(type, {}),
@@ -96,11 +128,9 @@ export class FleetGathers {
         call: async (signal) =>
           acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
       }));
-    return [
-      ...(isLocal ? [] : offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups))),
-      ...here,
-      ...elsewhere,
-    ];
+    if (isLocal) return here;
+    const own = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
+    return accounts.observeGather(request, [...own, ...here, ...elsewhere], ended);
   }
 
   async #otherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

@@ -11,7 +11,7 @@ import { LEASE_LIFE } from '../../../core/protocol/index.ts';
 import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
 import { fleetRestriction } from '../../flow/approval-setup.ts';
 import { FLOW_REALM } from '../../flow/inspect.ts';
-import { agentAddress } from '../names.ts';
+import { agentAddress, operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 
 /** What a member is asked to do. */
@@ -62,9 +62,14 @@ export class MemberGuard {
       `agent/${this.#fleet}:${name}`,
       ...(this.#agentScopes.get(name) ?? []),
     ];
+    const caller = operationCaller(deed.id)?.agent;
+    const ofCaller = caller === undefined ? undefined : haltOf(scopesOf(caller));
+    if (ofCaller !== undefined) return () => ofCaller;
+    const sender = caller === undefined ? `fleet:${this.#fleet}` : agentAddress(this.#fleet, caller);
     let last: readonly [name: string, veto: string | null] = ['', null]; // the instances of an agent come in a row
     return (name) => {
-      if (name !== last[0]) last = [name, (halts.size > 0 ? haltOf(scopesOf(name)) : null) ?? this.#objection(name, deed)];
+      if (name !== last[0])
+        last = [name, (halts.size > 0 ? haltOf(scopesOf(name)) : null) ?? this.#objection(sender, name, deed)];
       return last[1];
     };
   }
@@ -105,7 +110,7 @@ export class MemberGuard {
   }
 
   /** Asks the same two questions as a flow does before a handler starts. An action cannot wait for an approval. */
-  #objection(name: string, { id, type, payload }: Deed): string | null {
+  #objection(sender: string, name: string, { id, type, payload }: Deed): string | null {
     for (const gate of this.#gates)
       for (const kind of ['message', 'effect'] as const) {
         const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
@@ -113,7 +118,7 @@ export class MemberGuard {
         const resource = agentAddress(this.#fleet, name);
         const asked =
           kind === 'message'
-            ? { principal: `fleet:${this.#fleet}`, input: payload }
+            ? { principal: sender, input: payload }
             : { principal: resource, input: { message: { type, data: payload } } };
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
         const objection = objectionOf(gate, { ...scope, ...asked, ...common });

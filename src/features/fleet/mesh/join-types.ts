@@ -1,6 +1,7 @@
 /** The public types of `joinMesh`. */
 import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
 import type { ActionHandlers } from '../../flow/actions.ts';
+import type { SpendReport } from '../../flow/context.ts';
 
 type Contracts = readonly Contract[];
 
@@ -44,6 +45,8 @@ export interface AnswerContext {
   readonly idempotencyKey: string;
   /** Aborted when the answer is no longer needed. */
   readonly signal: AbortSignal;
+  /** Counts tokens and cost against the fleet's budget, and against those of the handler that asked, if one did. */
+  readonly spend: (spend: SpendReport) => void;
 }
 
 /** Members of this process in a fleet's mesh. They keep the process alive until they leave. */

@@ -1,9 +1,10 @@
 /** Answers the requests of gathers for the members of a joined process. */
 import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { JoinMeshOptions } from './join-types.ts';
+import type { AnswerContext, JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';
 import { frozen, received } from './runner.ts';
+import { acceptSpend } from '../../flow/usage.ts';
 
 export class JoinedAnswers {
   readonly #options: Pick<JoinMeshOptions, 'offers' | 'answer'>;
@@ -18,11 +19,12 @@ export class JoinedAnswers {
 
   ask({ id, contract: type, payload, calls }: AskLine): void {
     const contract = this.#options.offers?.find((one) => one.type === type);
+    const spend: AnswerContext['spend'] = (report) => this.#send({ type: 'spend', id, ...acceptSpend(report) });
     let data: unknown;
     for (const { call, member } of calls) {
       const controller = new AbortController();
       this.#open.set(call, controller);
-      const ctx = { member, type, idempotencyKey: id, signal: controller.signal };
+      const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
       const work = async (): Promise<ClientLine> => {
         const answer = await this.#options.answer!((data ??= frozen(received(contract, payload))), ctx);
         // The fleet and the caller parse it. Parsing here too would apply a transformation once more.

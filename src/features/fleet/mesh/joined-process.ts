@@ -37,6 +37,8 @@ export class JoinedProcess {
   #unanswered = Infinity;
   /** The labels that the members were declared with, as JSON. */
   #declared = '';
+  /** Of the calls that were running when the connection was lost. */
+  readonly #unsentSpending: ClientLine[] = [];
   readonly #taken = new Set<string>();
   #problem = 'it has not answered';
   #giveUpAt = Infinity;
@@ -64,6 +66,7 @@ export class JoinedProcess {
       actions,
       clock,
       spinLimitMs: Infinity,
+      spend: (id, spend) => this.#send({ type: 'spend', id, ...spend }),
       vetoOf:
         ({ run }) =>
         (member) =>
@@ -167,6 +170,7 @@ export class JoinedProcess {
     const spec = { actions: actions.map(({ type }) => type), labels };
     for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
     this.#taken.clear();
+    for (const line of this.#unsentSpending.splice(0)) this.#send(line);
     this.#driver.handle({ type: 'closed' }); // makes it connect now
   }
 
@@ -195,7 +199,8 @@ export class JoinedProcess {
   }
 
   #send(line: ClientLine): void {
-    if (this.#socket !== null) writeLine(this.#socket, line);
+    if (line.type === 'spend' && !this.#isWelcome) this.#unsentSpending.push(line);
+    else if (this.#socket !== null) writeLine(this.#socket, line);
   }
 
   #leave(): Promise<void> {

@@ -62,6 +62,7 @@ export class MemberConnection {
   }
 
   #receive(line: ClientLine): void {
+    if (line.type === 'spend') return this.#sector.spend(line.id, { tokens: line.tokens ?? 0, usd: line.usd ?? 0 });
     if (line.type === 'answer') return this.#answered(line.call, line.value ?? null, line.error);
     if (line.type === 'hello' && this.#lines === null && this.#frames === null) return this.#welcome(line.host);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);

@@ -36,6 +36,7 @@ export type ClientLine =
   | ReportLine
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
+  | { readonly type: 'spend'; readonly id: string; readonly tokens?: number; readonly usd?: number }
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
@@ -94,6 +95,11 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   committed: { ...report, at: is.required(is.number(0, 1e15)) },
   failed: { ...report, error: is.required(is.string), at: is.number(0, 1e15) },
   answer: { call: is.required(is.integer(0)), value: is.anything, error: is.string },
+  spend: {
+    id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),
+    tokens: is.integer(0, 1e15),
+    usd: is.number(0, 1e15),
+  },
   hello: { version: is.required(is.oneOf(FRAMES_VERSION)), host: is.required(is.text) },
   frame: { frame: is.required(is.object) },
 };
@@ -104,7 +110,7 @@ export function parseClientLine(text: string): ClientLine {
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
     throw new InvalidDataError(
-      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted or answer',
+      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend or answer',
     );
   checkOptions(type, fields, RULES[type as ClientLine['type']]);
   return line as ClientLine;

@@ -50,6 +50,7 @@ export class MeshNode implements Sector {
   readonly labels: Sector['labels'];
   readonly agents: readonly string[];
   readonly warn: Sector['warn'];
+  readonly spend: Sector['spend'];
   readonly #options: MeshNodeOptions;
   readonly #coordinator: Coordinator;
   readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
@@ -65,10 +66,11 @@ export class MeshNode implements Sector {
   #count = 0;
   #closed: ClosedError | null = null;
 
-  constructor(options: MeshNodeOptions, warn: Sector['warn']) {
+  constructor(options: MeshNodeOptions, warn: Sector['warn'], spend: Sector['spend']) {
     const { definition, home, link } = options;
     this.#options = options;
     this.warn = warn;
+    this.spend = spend;
     this.clock = options.clock ?? systemClock();
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
@@ -135,6 +137,11 @@ export class MeshNode implements Sector {
 
   isOpen(id: string): boolean {
     return this.#acts.has(id);
+  }
+
+  /** Whether an `act` with this id would join or repeat an earlier one. */
+  async hasBegun(id: string): Promise<boolean> {
+    return this.isOpen(id) || Object.values(await (await this.#store()).store(id, {})).some((part) => part !== undefined);
   }
 
   cancel(id: string): void {

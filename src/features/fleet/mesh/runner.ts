@@ -5,6 +5,8 @@ import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
 import type { HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import { forEachWithin } from './spin-limit.ts';
+import type { Spend } from '../../flow/core/index.ts';
+import { acceptSpend } from '../../flow/usage.ts';
 
 const REASON_CHARS_MAX = 500; // it is stored for each member
 
@@ -16,6 +18,7 @@ export interface RunnerOptions {
   /** Asked right before a batch of `prepare` or `commit` calls: why a member may not, or null. */
   readonly vetoOf: (operation: HostOperation) => (member: string) => string | null;
   readonly report: (input: HostInput) => void;
+  readonly spend: (id: string, spend: Required<Spend>) => void;
   /** An error that is part of no outcome. */
   readonly warn: (detail: string) => void;
 }
@@ -23,6 +26,7 @@ export interface RunnerOptions {
 interface Run {
   readonly operation: HostOperation;
   readonly payload: unknown;
+  readonly spend: ActionContext['spend'];
   /** Why the payload violates this process's contract. */
   readonly invalid: string | null;
   readonly seats: Map<string, Seat>;
@@ -156,7 +160,8 @@ export class Runner {
     } catch (error) {
       invalid = messageOf(error);
     }
-    this.#runs.set(operation.run, (run = { operation, payload, invalid, seats: new Map() }));
+    const spend: Run['spend'] = (report) => this.#options.spend(operation.id, acceptSpend(report));
+    this.#runs.set(operation.run, (run = { operation, spend, payload, invalid, seats: new Map() }));
     return run;
   }
 
@@ -226,5 +231,9 @@ class Context implements ActionContext {
 
   get signal(): AbortSignal {
     return this.#seat.signal;
+  }
+
+  get spend(): ActionContext['spend'] {
+    return this.#seat.run.spend;
   }
 }

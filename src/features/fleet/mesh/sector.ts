@@ -2,6 +2,7 @@
 import type { Frame } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
+import type { Spend } from '../../flow/core/index.ts';
 
 export interface Sector {
   readonly clock: MeshClock;
@@ -12,6 +13,8 @@ export interface Sector {
   readonly agents: readonly string[];
   /** Connects a member host to the coordinator. */
   attach(host: AttachedHost): HostLink;
+  /** A member has spent something for the action or gather `id`. */
+  readonly spend: (id: string, spend: Required<Spend>) => void;
   warn(detail: string): void;
 }
 

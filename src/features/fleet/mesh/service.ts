@@ -1,6 +1,13 @@
 /** The mesh of a running fleet or node. Until something uses it, it is only a listening socket: the rest is loaded on first use. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, type Json, messageOf, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import {
+  CancelledError,
+  ClosedError,
+  InvalidOptionError,
+  type Json,
+  messageOf,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { type MeshRequest, meshOver } from './api.ts';
@@ -10,6 +17,10 @@ import { writeLine } from './lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
+import { unlessAborted } from '../abort.ts';
+import { operationCaller } from '../names.ts';
+import type { MeshAccounts } from './accounts.ts';
+import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the `abort` of the fleet's agents. */
 const ABORT_MS = 2_000;
@@ -20,11 +31,14 @@ export interface MeshServiceOptions extends MeshNodeOptions, Pick<FleetGathersOp
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
 }
 
-export class MeshService {
+export class MeshService implements HandlerMesh {
   readonly mesh: FleetMesh;
   readonly #options: MeshServiceOptions;
   readonly #gathers: FleetGathers;
+  /** By id: the actions whose budget is being read. */
+  readonly #admitting = new Map<string, AbortController>();
   #node: Promise<MeshNode> | null = null;
+  #accounts: Promise<MeshAccounts> | null = null;
   #stopListening: (() => void) | null = null;
   #isDraining = false;
   #closing: Promise<void> | null = null;
@@ -35,6 +49,7 @@ export class MeshService {
       agents: options.definition.agents,
       flow: options.calls,
       cluster: options.cluster,
+      accounts: () => this.#openAccounts(),
       joined: {
         list: async (...asked) => (await this.#node)?.answerers.list(...asked) ?? [],
         call: async (...asked) => (await this.#started()).answerers.call(...asked),
@@ -64,15 +79,47 @@ export class MeshService {
     if (this.#closing !== null) this.#stopListening?.();
   }
 
-  async answer(asked: MeshRequest | GatherWireRequest): Promise<unknown> {
+  /** `isHandler`: the flow has admitted the request under its budgets. */
+  async answer(asked: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
     if (asked.op === 'gather') return this.#gathers.answer(asked);
-    const node = await this.#started();
+    const [node, accounts] = await Promise.all([this.#started(), this.#openAccounts()]);
     if (asked.do === 'members') return node.members();
     if (asked.do === 'heal') return node.heal(asked.members);
-    if (asked.do === 'cancel') return node.cancel(asked.id);
-    const { request, local } = asked;
+    if (asked.do === 'cancel') {
+      this.#admitting.get(asked.id)?.abort(new CancelledError('the action was cancelled before it started'));
+      return node.cancel(asked.id);
+    }
+    if (asked.do === 'begun') return node.hasBegun(asked.id);
+    const { request, local, trace } = asked;
+    const { id, action } = request;
+    if (!isHandler && operationCaller(id) !== null)
+      throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
+    if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);
     if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
-    return node.act({ ...request, payload: this.#validated(request.action, request.payload) }, local);
+    return accounts.observeAct(
+      id,
+      action,
+      trace,
+      node.act({ ...request, payload: this.#validated(action, request.payload) }, local),
+    );
+  }
+
+  async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
+    const { kind, id, type, data } = operation;
+    if (kind === 'gather') return this.#gathers.run(operation, signal).finally(async () => (await this.#accounts)?.written());
+    // An action outlives a run that was only interrupted, and the next run gets its result.
+    const send = async (request: MeshRequest): Promise<unknown> =>
+      request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
+    const mesh = meshOver(send, this.#gathers.gather);
+    const options = { ...(operation.options as object), idempotencyKey: id, signal };
+    return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
+  }
+
+  async abort(operation: HandlerOperation): Promise<void> {
+    const { kind, id } = operation;
+    if (kind === 'gather') return this.#gathers.abort(operation);
+    const node = await this.#started();
+    for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
   }
 
   /** Starts no more operations, and waits for those that were started here. */
@@ -85,6 +132,7 @@ export class MeshService {
         this.#node?.then((node) => node.idle()),
       ),
     ]);
+    await (await this.#accounts)?.written();
   }
 
   /** Call it while the flow is still open. */
@@ -94,8 +142,34 @@ export class MeshService {
       this.#stopListening?.();
       const node = await this.#node?.catch(() => null);
       await within(ABORT_MS, (await node?.close())?.aborted);
+      await (await this.#accounts)?.written();
     })());
   }
+
+  /** The repeat of an action costs nothing, so it gets its result under any budget. */
+  async #admit(node: MeshNode, accounts: MeshAccounts, id: string, type: string): Promise<void> {
+    const cancelled = this.#admitting.get(id) ?? new AbortController();
+    this.#admitting.set(id, cancelled);
+    try {
+      if (!(await node.hasBegun(id))) await accounts.admit(`the action ${type}`);
+      cancelled.signal.throwIfAborted();
+    } finally {
+      this.#admitting.delete(id);
+    }
+  }
+
+  #openAccounts(): Promise<MeshAccounts> {
+    const { definition, calls } = this.#options;
+    return (this.#accounts ??= import('./accounts.ts').then(
+      ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn),
+    ));
+  }
+
+  readonly #warn = (detail: string): void => {
+    const { onEvent } = this.#options;
+    if (onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
+    else onEvent({ kind: 'mesh', detail });
+  };
 
   #validated(type: string, payload: Json): Json {
     const contract = this.#options.definition.agents.flatMap(({ plan }) => plan.actions ?? []).find((one) => one.type === type);
@@ -111,10 +185,8 @@ export class MeshService {
   }
 
   async #start(): Promise<MeshNode> {
-    const { onEvent } = this.#options;
-    const warn = (detail: string): void =>
-      onEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : onEvent({ kind: 'mesh', detail });
-    const node = new (await import('./node.ts')).MeshNode(this.#options, warn);
+    const accounts = await this.#openAccounts();
+    const node = new (await import('./node.ts')).MeshNode(this.#options, this.#warn, (id, spend) => accounts.spend(id, spend));
     try {
       await node.start();
       return node;

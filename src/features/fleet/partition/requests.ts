@@ -8,6 +8,7 @@ import type { FlagChange } from '../core/index.ts';
 import type { JobRequest } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../wire.ts';
+import type { Charge } from '../../flow/core/budgets.ts';
 
 /** Of the variable part of a request or an answer. One value that is larger goes alone. */
 export const BATCH_CHARS_MAX = 500_000;
@@ -25,6 +26,7 @@ export type PartitionRequest =
   | { readonly op: 'results'; readonly ids: readonly string[] }
   | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
+  | { readonly op: 'charge'; readonly charge: Charge; readonly key: string }
   | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
   | (JobRequest & { readonly op: 'user'; readonly task: PartitionTask })

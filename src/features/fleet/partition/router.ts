@@ -12,7 +12,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { acceptInput, acceptRetryOptions, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
+import { acceptInput, acceptRetryOptions, anId, inputFor, inputsOf } from '../../flow/client.ts';
 import {
   FLOW_ROOM,
   type FlowAgent,
@@ -41,6 +41,7 @@ import type { PartitionRequest } from './requests.ts';
 import { ResultPoller } from './result-poller.ts';
 import { type ClaimKeys, partitionOfInput, Sender } from './sender.ts';
 import { mergeStatus } from './status.ts';
+import type { AgentCalls } from '../mesh/gather-agents.ts';
 
 const OUTPUTS_LIMIT = 100;
 const DEAD_LETTERS_MAX = 100;
@@ -63,10 +64,13 @@ export class FleetRouter {
   readonly log: OutputLog;
   readonly access: MessageAccess;
   /** For inputs that are validated already. */
-  readonly calls: Pick<FlowClient, 'submit' | 'result' | 'cancel'> = {
+  readonly calls: AgentCalls = {
     submit: (input) => this.#sender.send(inputFor(this.#inputs, input.type), { ...input, isCall: true }),
     result: (id, signal) => this.#result(id, signal),
-    cancel: (id) => this.#cancel(id),
+    cancel: (id) => (isId(id) ? this.#cancel(id) : this.methods.cancel(id)),
+    status: () => this.methods.status(),
+    charge: (charge, key, partition = 0) =>
+      this.#link.insist(this.#link.all.includes(partition) ? partition : 0, { op: 'charge', charge, key }),
   };
   readonly #link: PartitionLink;
   readonly #stopping: AbortSignal;

@@ -105,6 +105,8 @@ export class PartitionServer {
         return client.signal(request.id, request.name, decodeValue(request.data), request.key, request.person);
       case 'cancel':
         return client.cancel(request.id, request.key, request.person);
+      case 'charge':
+        return client.charge(request.charge, request.key);
       case 'retry':
         return client.retry(request.letter, request.options, request.key);
       case 'flag':

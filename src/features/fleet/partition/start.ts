@@ -15,7 +15,7 @@ import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import { runTimetable } from '../schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
-import type { ComposedFleet, FleetDefinition, FleetEvent } from '../types.ts';
+import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices } from '../types.ts';
 import type { PartitionMemory } from '../uncommitted-learns.ts';
 import type { FlowInternals } from '../../flow/describe.ts';
 import { runJob } from '../users/jobs.ts';
@@ -36,6 +36,7 @@ const RATE_RETRY_MS = 5_000;
 export interface PartitionServices {
   readonly memory: RecallStore & { ofPartition(name: string): PartitionMemory };
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
+  readonly mesh?: FleetServices['mesh'];
   readonly telemetry: Metrics;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
@@ -90,8 +91,15 @@ export async function startPartitions(
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
-  const compose = (until: AbortSignal, own: RecallStore = memory): ComposedFleet =>
-    definition.compose({ memory: own, remote: calls.until(until), flags, cluster: node.fleet.id });
+  const compose = (until: AbortSignal, own: RecallStore = memory, partition = 0): ComposedFleet =>
+    definition.compose({
+      memory: own,
+      remote: calls.until(until),
+      flags,
+      cluster: node.fleet.id,
+      mesh: services.mesh,
+      partition,
+    });
   const router = new FleetRouter({
     link,
     layout,
@@ -130,7 +138,7 @@ export async function startPartitions(
       layout,
       link,
       limits,
-      compose: (until) => compose(until, own),
+      compose: (until) => compose(until, own, number),
       onEvent,
       budgets,
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',

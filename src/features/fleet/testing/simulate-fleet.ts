@@ -41,6 +41,7 @@ export async function simulateFleet<T>(
     startAt: is.rule('a valid Date after 1970', (value) => value instanceof Date && value.getTime() >= 0),
     flags: is.shape(Object.fromEntries(definition.flags.map((flag) => [flag.name, aValueOf(flag)]))),
     onCall: is.function,
+    onMesh: is.function,
   });
   const { seed: first = 1, seeds = 1 } = options;
   // Loaded on use, because every program that imports the package root loads this file.

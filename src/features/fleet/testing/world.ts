@@ -22,6 +22,7 @@ import { SimulatedMemories } from './memories.ts';
 import { CRASHED, type Machine, SimulatedProcess } from './process.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SimulateOptions } from './types.ts';
+import type { HandlerMesh } from '../mesh/handler-methods.ts';
 
 const CRASHES_MAX = 3;
 /** A seed draws one of each, because a fixed rate finds some bugs much more slowly than a varying one. */
@@ -44,7 +45,7 @@ export class World {
   #process: SimulatedProcess | null = null;
   #opened: PromiseWithResolvers<SimulatedProcess> = Promise.withResolvers();
 
-  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, flags = {} }: SimulateOptions) {
+  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall, onMesh, flags = {} }: SimulateOptions) {
     const { timeline } = this.scheduler;
     const random = seededRandom(`fleet/${seed}`);
     const { crashes = CRASHES_MAX, duplicates = true, delays = true, storageErrors = 0 } = faults === false ? NO_FAULTS : faults;
@@ -59,7 +60,11 @@ export class World {
       Object.entries(flags).map(([flag, value]) => [flag, { value, percent: 100, by: '', reason: '', at: 0 }]),
     );
     const services = { memory: new SimulatedMemories(), remote: { call }, flags: { read: () => Promise.resolve(settings) } };
-    const { options, internals } = definition.compose(services);
+    const mesh: HandlerMesh | undefined = onMesh && {
+      run: async ({ kind, type, data }) => (await onMesh(kind, type, data)) ?? null,
+      abort: async () => {},
+    };
+    const { options, internals } = definition.compose({ ...services, mesh });
     const address = hostAddress(FLOW_REALM, options.name);
     const description = describeFlow({ ...options, ...internals }, address);
     const { agents, takes: inputs, says: outputs } = description.plan;

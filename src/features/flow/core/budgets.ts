@@ -5,6 +5,7 @@
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { type Budget, WHOLE } from './plan.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export type { Budget } from './plan.ts';
 
@@ -26,6 +27,22 @@ export interface Spend {
   /** The cost in US dollars. Default: 0. */
   readonly usd?: number;
 }
+
+/** Work that was done outside a handler. `key` is that of the item that pays, which need not exist. `entry` is for the ledger. */
+export interface Charge {
+  readonly key: string;
+  readonly spend?: Required<Spend>;
+  readonly entry: unknown;
+}
+
+export const ChargeIntent: Contract<Charge> = defineContract(
+  'skein.intent.charge.v1',
+  Type.Object({
+    key: Type.String(),
+    spend: Type.Optional(Type.Object({ tokens: Type.Number(), usd: Type.Number() })),
+    entry: Type.Unknown(),
+  }),
+);
 
 /** The account of an agent or of a whole fleet. */
 export interface BudgetStatus {

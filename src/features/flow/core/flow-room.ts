@@ -21,7 +21,7 @@ import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
-import { type Reservation, BUDGET_TABLE } from './budgets.ts';
+import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { RELEASE_TABLE } from './editions.ts';
@@ -73,6 +73,7 @@ const COMMANDS: readonly Contract[] = [
   flow.CancelIntent,
   flow.StopIntent,
   flow.DecideIntent,
+  ChargeIntent,
 ];
 const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent];
 const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
@@ -300,6 +301,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (type === flow.ReportIntent.type) {
       // Only from the journals of earlier releases.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
+    } else if (type === ChargeIntent.type) {
+      const { key, spend, entry } = data as Charge;
+      out.audit({ kind: 'decision', body: entry as Json });
+      if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend }, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
       const outcome = this.#signal(id, name, value as Json, out);
@@ -354,7 +359,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       });
     if (isWrapped && !contract!.check(data))
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
-    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : undefined;
+    const options = envelope.source === address ? optionsIn(subject) : undefined;
+    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
     const offerers = work.offerers.get(type);
     if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
     const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
@@ -363,7 +369,6 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // The host has forgotten the key, but its message is still open.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
-    const options = envelope.source === address ? optionsIn(subject) : undefined;
     // The name belongs to a message of another contract, so no checksum can match.
     if (options?.name !== undefined && work.items.ofMessage(id).length > 0) return out.answer(`${id} -`);
     if (!isOwn) work.follow(correlation, context.now);
@@ -371,7 +376,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
-    const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;
+    const sender = options?.from ?? (only === undefined && namesSenders === true ? from : undefined);
+    const source = sender === undefined ? envelope.source : work.sourceOf(sender);
     const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userIn(envelope) : userOf(options ?? {})) };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (only === undefined) {

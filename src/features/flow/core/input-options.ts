@@ -13,6 +13,9 @@ export interface InputOptions {
   readonly priority?: number;
   /** Of the message in another fleet that has called this one. */
   readonly user?: string;
+  /** Of a handler's gather: the agent that asks, and the only one that is asked. */
+  readonly from?: string;
+  readonly to?: string;
 }
 
 /** The options travel in the envelope's subject, so that they are committed with the message and share its idempotency key. */

@@ -8,6 +8,9 @@ import type { RateLimit } from './rate.ts';
 
 /** The system agent through which a fleet calls other fleets and shards. */
 export const CALL_AGENT = 'skein-call';
+/** The system agent that runs the actions and gathers of handlers, which call it with `MESH_TYPE`. */
+export const MESH_AGENT = 'skein-mesh';
+export const MESH_TYPE = 'skein.intent.mesh.v1';
 
 export interface FlowAgent {
   /** `signal`: a word in lower case. */

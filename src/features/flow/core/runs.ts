@@ -18,7 +18,7 @@ import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
 import type { Line } from './line.ts';
-import { isSystemAgent, WHOLE } from './plan.ts';
+import { isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
 import { type StateChange, stateOwner, States } from './state.ts';
@@ -76,7 +76,9 @@ export class Runs {
     for (const item of running) this.#inherited.add(item);
     const holder = this.#work.options.partition?.previousHolder ?? 'isolating';
     if (wasClosed || holder === 'survived' || this.#work.options.isReloading?.() === true) this.#lastEnd = 'closed';
-    else this.#lastEnd = running.length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
+    else
+      this.#lastEnd =
+        running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
   }
 
   get count(): number {
@@ -421,7 +423,8 @@ export class Runs {
       (one) => work.lineOf(one).restsUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
     );
     if (item === null) return work.suspects.isRunningAlone;
-    if (needsIsolation(item) && this.count > 0) return true;
+    // A gather waits for other handlers, so it neither runs alone nor holds up one that does.
+    if (needsIsolation(item) && this.count > (work.lines.get(MESH_AGENT)?.running ?? 0)) return true;
     if (work.lineOf(item).admit(item.key, now, false)) {
       work.suspects.started(item);
       this.start(item, context, out);
@@ -451,7 +454,7 @@ export class Runs {
   #interrupted(item: Item, context: Context, out: ColdEffects): void {
     const line = this.#work.lineOf(item);
     line.end(item.key, 'unclear', context.now);
-    const isCrash = this.#lastEnd !== 'closed' && line.agent.kind !== 'once';
+    const isCrash = this.#lastEnd !== 'closed' && line.agent.kind !== 'once' && line.agent.name !== MESH_AGENT;
     const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', line.agent.retry.triesMax) : null;
     if (refusal === null) return this.#work.requeue(item);
     item.record.crashes = undefined;

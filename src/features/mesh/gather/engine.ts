@@ -11,7 +11,7 @@ import type {
   GatherResult,
   GatherSource,
   GatherTarget,
-} from './types.ts';
+} from '../../../platform/gather-types.ts';
 
 const TIMEOUT_MS = 60_000;
 

@@ -1,7 +1,15 @@
 /** Checks the options of a gather, and applies them to the members that offer its contract. */
-import { checkOptions, InvalidOptionError, is, type OptionRule, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import {
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type OptionRule,
+  type OptionRules,
+  SkeinError,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
 import { countOf, type TallyRule } from './tally.ts';
-import type { GatherOptions, GatherTarget, HedgeOptions } from './types.ts';
+import type { GatherOptions, GatherTarget, HedgeOptions } from '../../../platform/gather-types.ts';
 
 const HEDGE_BUDGET = 0.1;
 const NAMES_SHOWN = 5;
@@ -14,16 +22,18 @@ const aCount = is.shape({ count: is.required(is.integer(1)) });
 const anAmount: OptionRule = (value, name) => (typeof value === 'object' ? aCount : aShare)(value, name);
 const aHedge = is.shape<HedgeOptions>({ budget: anAmount, afterMs: is.number(0, TIMER_MS_MAX) });
 
+export const GATHER_RULES: OptionRules<GatherOptions> = {
+  quorum: anAmount,
+  agreeOn: is.function,
+  timeoutMs: is.number(1, TIMER_MS_MAX),
+  hedge: (value, name) => (typeof value === 'boolean' ? null : aHedge(value, name)),
+  members: is.listOf(is.text, 1),
+  labels: is.recordOf(is.string),
+  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+};
+
 export function checkGatherOptions(options: unknown): void {
-  checkOptions<GatherOptions>('gather', options, {
-    quorum: anAmount,
-    agreeOn: is.function,
-    timeoutMs: is.number(1, TIMER_MS_MAX),
-    hedge: (value, name) => (typeof value === 'boolean' ? null : aHedge(value, name)),
-    members: is.listOf(is.text, 1),
-    labels: is.recordOf(is.string),
-    signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
-  });
+  checkOptions<GatherOptions>('gather', options, GATHER_RULES);
 }
 
 /** A named member that is missing is an error, because leaving it out would lower a quorum that is a share. */

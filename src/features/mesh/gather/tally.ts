@@ -2,7 +2,7 @@
  * The deterministic core of a gather. It counts how the calls end, decides when the quorum is reached or impossible, and plans the
  * hedges. Members are numbered from 0, and times are milliseconds since the first calls, which all start together.
  */
-import type { GatherAmount } from './types.ts';
+import type { GatherAmount } from '../../../platform/gather-types.ts';
 
 /** A learned delay is at least this many times the median latency, so that members of similar speed are not hedged. */
 const SLOW_FACTOR = 2;

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { meshOf } from '../../../features/fleet/client.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
-import type { GatherOutcome, GatherResult } from '../../../features/mesh/gather/types.ts';
+import type { GatherOutcome, GatherResult } from '../../../platform/gather-types.ts';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';

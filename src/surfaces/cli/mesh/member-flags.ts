@@ -1,6 +1,6 @@
 /** Reads the flags of `skein mesh members`, `act` and `gather`. */
 import type { ActOptions } from '../../../features/fleet/index.ts';
-import type { GatherOptions } from '../../../features/mesh/gather/types.ts';
+import type { GatherOptions } from '../../../platform/gather-types.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { startGather } from '../../../../src/features/mesh/gather/engine.ts';
-import type { GatherOptions } from '../../../../src/features/mesh/gather/types.ts';
+import type { GatherOptions } from '../../../../src/platform/gather-types.ts';
 
 /** Members m0, m1, ... whose calls the test ends. The answer `bad` is invalid. */
 function gathering(count: number, options?: GatherOptions, idempotent = true) {

@@ -1,4 +1,5 @@
 /** The types of scatter-gather: one request goes to many members, and their answers are collected until a quorum is reached. */
+import type { TraceContext } from '../core/ports/index.ts';
 
 /** A share of the invited members, above 0 and up to 1 and rounded up, or a number of them. */
 export type GatherAmount = number | { readonly count: number };
@@ -98,6 +99,8 @@ export interface GatherRequest {
   readonly type: string;
   /** JSON. It must not be changed. */
   readonly data: unknown;
+  /** The caller's span. */
+  readonly trace?: TraceContext;
 }
 
 /** A member as one gather sees it. */

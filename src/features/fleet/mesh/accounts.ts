@@ -1,0 +1,134 @@
+/** What the operations of a mesh leave behind in their fleet: the members' spending, the ledger entries of gathers, and spans. */
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { canonicalJson, type Json, messageOf, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import type { TraceContext } from '../../../core/ports/index.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
+import { failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';
+import type { Spend } from '../../flow/core/index.ts';
+import { MESH_AGENT } from '../../flow/core/plan.ts';
+import { operationCaller } from '../names.ts';
+import type { FleetDefinition } from '../types.ts';
+import type { AgentCalls } from './gather-agents.ts';
+import { Cleanups } from './gather-client.ts';
+import type { ActResult } from './types.ts';
+
+export class MeshAccounts {
+  readonly #fleet: FleetDefinition;
+  readonly #flow: Promise<AgentCalls>;
+  readonly #warn: (detail: string) => void;
+  readonly #writes = new Cleanups();
+  /** By operation: the reports of this turn of the event loop, which share a commit. */
+  readonly #unwritten = new Map<string, { tokens: number; usd: number }>();
+  /** The actions that have an open span. A client repeats its request while it waits. */
+  readonly #traced = new Set<string>();
+
+  constructor(fleet: FleetDefinition, flow: Promise<AgentCalls>, warn: (detail: string) => void) {
+    this.#fleet = fleet;
+    this.#flow = flow;
+    this.#warn = warn;
+  }
+
+  /** @throws SkeinError with the code `over-budget`. */
+  async admit(what: string): Promise<void> {
+    if (!this.#fleet.hasBudget) return;
+    await this.written();
+    const { budget } = await (await this.#flow).status();
+    if (budget?.exhausted !== true) return;
+    const next = budget.resumesAt === null ? 'raise it' : `it renews at ${new Date(budget.resumesAt).toISOString()}`;
+    throw new SkeinError(
+      'over-budget',
+      `${what} was not started, because the budget of the fleet ${this.#fleet.name} is exhausted: ${next}`,
+    );
+  }
+
+  spend(id: string, { tokens, usd }: Required<Spend>): void {
+    const sum = this.#unwritten.get(id) ?? { tokens: 0, usd: 0 };
+    sum.tokens += tokens;
+    sum.usd += usd;
+    if (this.#unwritten.has(id)) return;
+    this.#unwritten.set(id, sum);
+    this.#writes.add(
+      nextTurn().then(() => {
+        this.#unwritten.delete(id);
+        return this.#write(id, { members_of: id, usage: sum }, sum);
+      }),
+    );
+  }
+
+  /** Resolves when what was reported so far is durable, or after a few seconds. */
+  written(): Promise<void> {
+    return this.#writes.idle();
+  }
+
+  async observeAct(id: string, type: string, parent: TraceContext | undefined, acting: Promise<ActResult>): Promise<ActResult> {
+    const span = this.#traced.has(id) ? null : this.#span('act', id, type, parent);
+    if (span !== null) this.#traced.add(id);
+    try {
+      const result = await acting;
+      const { decision, counts } = result;
+      span?.set({
+        'skein.mesh.decision': decision,
+        'skein.mesh.invited': counts.invited,
+        'skein.mesh.committed': counts.committed,
+      });
+      await this.written();
+      return result;
+    } catch (error) {
+      if (span !== null) failWith(span, error);
+      throw error;
+    } finally {
+      span?.end();
+      if (span !== null) this.#traced.delete(id);
+    }
+  }
+
+  /** Records the calls of these members. The ledger cannot be erased, so it gets nothing of the request or the answers. */
+  observeGather({ id, type, trace }: GatherRequest, targets: readonly GatherTarget[], ended: AbortSignal): GatherTarget[] {
+    const outcomes = new Map<GatherTarget, 'answered' | 'failed' | 'unanswered'>();
+    let span: Span | null = null;
+    const end = (): void => {
+      const counts = { invited: outcomes.size, answered: 0, failed: 0, unanswered: 0 };
+      for (const outcome of outcomes.values()) counts[outcome] += 1;
+      const members = [...outcomes].map(([{ name, node = null }, outcome]) => [name, node, outcome]);
+      this.#writes.add(
+        this.#write(id, { gather: id, part: 'result', type, counts, membersSha256: sha256Hex(canonicalJson(members)) }),
+      );
+      span?.set({ 'skein.mesh.invited': counts.invited, 'skein.mesh.answered': counts.answered });
+      span?.end();
+    };
+    const call = (target: GatherTarget, signal: AbortSignal): Promise<unknown> => {
+      if (outcomes.size === 0) {
+        span = this.#span('gather', id, type, trace);
+        this.#writes.add(this.#write(id, { gather: id, part: 'begin', type }));
+        ended.addEventListener('abort', end);
+      }
+      outcomes.set(target, outcomes.get(target) ?? 'unanswered');
+      const answer = span === null ? target.call(signal) : span.activate(() => target.call(signal));
+      answer.then(
+        () => outcomes.set(target, 'answered'),
+        () => outcomes.get(target) === 'answered' || outcomes.set(target, 'failed'),
+      );
+      return answer;
+    };
+    return targets.map((target) => ({ ...target, call: (signal) => call(target, signal) }));
+  }
+
+  #span(kind: string, id: string, type: string, parent: TraceContext = {}): Span | null {
+    const span = startSpan(`${kind} ${type}`, 'internal', parent);
+    span?.set({ 'skein.fleet': this.#fleet.name, 'skein.mesh.operation': id });
+    return span;
+  }
+
+  async #write(id: string, entry: Json, spend?: Required<Spend>): Promise<void> {
+    const caller = operationCaller(id);
+    const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)
+      ? `${caller!.agent}/${caller!.message}`
+      : `${MESH_AGENT}/`;
+    try {
+      await (await this.#flow).charge({ key, entry, ...(spend && { spend }) }, randomUUID(), caller?.partition);
+    } catch (error) {
+      this.#warn(`${JSON.stringify(entry)} was not recorded: ${messageOf(error)}`);
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/** A cascade: one action in phases, each of which is an `act` of other members under a key of its own. */
+import { randomUUID } from 'node:crypto';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import { countOf } from '../../mesh/gather/tally.ts';
+import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';
+
+interface CascadeMesh {
+  act(options: ActOptions): Promise<ActResult>;
+  members(): Promise<readonly MeshMember[]>;
+  hasBegun(id: string): Promise<boolean>;
+}
+
+interface Phase {
+  readonly name: string;
+  readonly quorum: number;
+  readonly windowMs?: number;
+  /** Chooses among the members that no earlier phase has invited. */
+  readonly pick: (left: readonly MeshMember[]) => readonly MeshMember[];
+}
+
+const all: Phase['pick'] = (left) => left;
+const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly Phase[]>> = {
+  parallel: [{ name: 'members', quorum: 0.9, windowMs: 1000, pick: all }],
+  wave: [
+    { name: 'sectors', quorum: 0.98, windowMs: 200, pick: firstOfEach(({ node }) => node) },
+    {
+      name: 'clusters',
+      quorum: 0.95,
+      windowMs: 200,
+      pick: firstOfEach(({ node }, index) => `${node} ${Math.floor(index / 30)}`),
+    },
+    { name: 'members', quorum: 0.95, windowMs: 200, pick: all },
+  ],
+  'priority-first': [
+    ...Object.entries({ D: 0.99, C: 0.98, B: 0.95, A: 0.9, E: 0.85 }).map(([name, quorum]): Phase => ({
+      name: `class ${name}`,
+      quorum,
+      pick: (left) => left.filter((member) => member.class === name),
+    })),
+    { name: 'others', quorum: 0.85, pick: all },
+  ],
+};
+
+/** The ids that the phases of a cascade can have, under any strategy. */
+export function phaseIds(key: string): string[] {
+  return PHASES['priority-first'].map((_, index) => `${key}/phase-${index + 1}`);
+}
+
+/** Members and their classes change, so a repeat first reads whom the stored phases have invited, and plans only the later ones. */
+export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
+  const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...shared } = options;
+  const ids = phaseIds(key);
+  const begun = await Promise.all(ids.map((id) => mesh.hasBegun(id)));
+  const last = begun.lastIndexOf(true);
+  if (last >= PHASES[strategy].length)
+    throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
+  let left = selectMembers(await mesh.members(), options).filter(
+    ({ actions, state }) => state === 'up' && actions.includes(type),
+  );
+  const present = new Set(left.flatMap(namesOf));
+  const absent = named?.find((name) => !present.has(name));
+  if (last < 0 && absent !== undefined)
+    throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
+  const phases: CascadePhase[] = [];
+  // The members of a node that did not report are not listed, and may have committed.
+  const uncertain = new Set<string>();
+  for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
+    const members = [...new Set(pick(left.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
+    if (index <= last ? begun[index] !== true : members.length === 0) continue;
+    const quorum = shared.quorum ?? own.quorum;
+    // oxlint-disable-next-line no-await-in-loop -- one phase after the other
+    const result = await mesh.act({
+      ...own,
+      ...shared,
+      quorum,
+      members: members.length > 0 ? members : [key],
+      idempotencyKey: ids[index]!,
+    });
+    const reached = result.decision === 'commit' && result.counts.committed >= countOf(quorum, result.counts.invited);
+    phases.push({ name, reached, result });
+    const listed = new Set(result.members.map((member) => member.name));
+    left = left.filter((member) => !listed.has(member.name));
+    for (const member of left) if (result.unreachable.includes(member.node ?? 'local')) uncertain.add(member.name);
+    if (!reached && strategy === 'wave') break;
+  }
+  const skipped = left.map(({ name }) => name);
+  return { completed: phases.length > 0 && skipped.length === 0 && phases.every(({ reached }) => reached), phases, skipped };
+}
+
+function selectMembers(members: readonly MeshMember[], { members: names, labels = {} }: MemberSelector): MeshMember[] {
+  const [named, wanted] = [new Set(names), Object.entries(labels)];
+  return members.filter(
+    (member) =>
+      (named.size === 0 || namesOf(member).some((name) => named.has(name))) &&
+      wanted.every(([key, value]) => member.labels[key] === value),
+  );
+}
+
+/** An instance also goes by the name of its agent. */
+function namesOf({ name, kind }: MeshMember): string[] {
+  return kind === 'agent' ? [name, name.split(/[.@]/)[0]!] : [name];
+}
+
+function firstOfEach(groupOf: (member: MeshMember, index: number) => unknown): Phase['pick'] {
+  return (left) => [...Map.groupBy(left, groupOf).values()].map(([first]) => first!);
+}

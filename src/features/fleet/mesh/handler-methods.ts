@@ -1,0 +1,143 @@
+/**
+ * `ctx.act`, `ctx.cascade` and `ctx.gather`. The handler calls the system agent `skein-mesh`, so it waits as a stored record like any
+ * other caller, while that agent runs the operation under an id that every attempt shares.
+ */
+import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { GatherResult } from '../../../platform/gather-types.ts';
+import { anAction } from '../../flow/agent.ts';
+import { MESH_AGENT, MESH_TYPE } from '../../flow/core/plan.ts';
+import { NonRetryableError } from '../../flow/failures.ts';
+import type { Agent, AgentContext } from '../../flow/index.ts';
+import { agent } from '../../flow/open.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import { GATHER_RULES } from '../../mesh/gather/options.ts';
+import { handlerOperationId } from '../names.ts';
+import { ACT_RULES, CASCADE_RULES } from './api.ts';
+import type { ActResult, CascadeResult } from './types.ts';
+
+/** After a restart, joined members need a moment to connect again. */
+const ATTEMPTS_WITHOUT_MEMBERS = 5;
+const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict']);
+
+interface Request {
+  readonly kind: 'act' | 'cascade' | 'gather';
+  readonly type: string;
+  readonly data: unknown;
+  readonly options: unknown;
+  /** The caller. */
+  readonly agent: string;
+  readonly message: string;
+}
+
+export interface HandlerOperation extends Request {
+  readonly id: string;
+  readonly correlation: Id;
+  readonly user: string | undefined;
+}
+
+export interface HandlerMesh {
+  /** A repeat continues the operation. `signal` ends it only if its reason is a `CancelledError`. */
+  run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown>;
+  /** Stops what earlier runs have left open. */
+  abort(operation: HandlerOperation): Promise<void>;
+}
+
+const MeshCall: Contract<Request> = defineContract(
+  MESH_TYPE,
+  Type.Object({
+    kind: Type.Union([Type.Literal('act'), Type.Literal('cascade'), Type.Literal('gather')]),
+    type: Type.String(),
+    data: Type.Unknown(),
+    options: Type.Unknown(),
+    agent: Type.String(),
+    message: Type.String(),
+  }),
+);
+
+/** Contracts cannot be stored, so a gather validates its answers by the one that a handler of this process has last used. */
+export const gatheredContracts: Map<string, Contract> = new Map();
+
+const RULES = {
+  act: storable(ACT_RULES),
+  cascade: storable(CASCADE_RULES),
+  gather: storable({ ...GATHER_RULES, agreeOn: is.text }),
+};
+
+export function meshMethods({ call, message }: AgentContext, caller: string): Pick<AgentContext, Request['kind']> {
+  const method =
+    (kind: Request['kind']) =>
+    async (contract: Contract, payload: unknown, given: object = {}): Promise<never> => {
+      checkArgument(kind, 'contract', contract, kind === 'gather' ? aContract : anAction);
+      checkOptions(kind, given, RULES[kind]);
+      const { type } = contract;
+      const options = 'at' in given && given.at instanceof Date ? { ...given, at: given.at.getTime() } : given;
+      if (kind === 'gather') gatheredContracts.set(`${caller} ${type}`, contract);
+      const result = await call(MeshCall, {
+        kind,
+        type,
+        data: acceptPayload(payload, type, contract),
+        options,
+        agent: caller,
+        message: message.id,
+      });
+      // A gather that was resumed in a new process did not have the contract.
+      for (const { value, member } of (result as Partial<GatherResult> | null)?.answers ?? [])
+        if (contract.result?.check(value) === false) contract.result.parse(value, `the answer of ${member}`);
+      return result as never;
+    };
+  return { act: method('act'), cascade: method('cascade'), gather: method('gather') };
+}
+
+export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Agent {
+  // A gathered agent may gather in turn, so any limit on concurrency could deadlock. Each operation has its own time limit.
+  const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
+  return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
+    const { kind, type } = request;
+    if (mesh === undefined)
+      throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
+    const { id: own, correlation, user } = ctx.message;
+    // A cancelled call gets a new key when its caller is retried. A gather then asks again, but an action must not act again.
+    const id = handlerOperationId(
+      { ...request, partition },
+      kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : own,
+    );
+    const operation = { ...request, id, correlation, user };
+    ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));
+    const result = await ctx.step(kind, ({ signal }) =>
+      mesh.run(operation, signal).catch((error: unknown) => {
+        if (!(error instanceof SkeinError)) throw error;
+        const isFinal = error.code === 'no-members' ? ctx.attempt >= ATTEMPTS_WITHOUT_MEMBERS : FINAL_CODES.has(error.code);
+        throw isFinal ? new NonRetryableError(error.message) : error;
+      }),
+    );
+    await ctx.step(`${kind} ${type}`, () => summarize(result ?? {}), { ledger: true });
+    return result;
+  });
+}
+
+/** For the ledger, so without any data. */
+function summarize({
+  decision,
+  counts,
+  reached,
+  answers,
+  invited,
+  completed,
+  phases,
+}: Partial<ActResult & CascadeResult & GatherResult>): unknown {
+  const summary = {
+    decision,
+    reached,
+    completed,
+    committed: counts?.committed,
+    answered: answers?.length,
+    invited: counts?.invited ?? invited,
+    phases: phases?.length,
+  };
+  return Object.fromEntries(Object.entries(summary).filter(([, value]) => value !== undefined));
+}
+
+function storable(rules: object): OptionRules {
+  return Object.fromEntries(Object.entries(rules).filter(([name]) => !['signal', 'idempotencyKey', 'local'].includes(name)));
+}

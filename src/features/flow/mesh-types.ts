@@ -1,0 +1,129 @@
+/** The options and results of a mesh's operations, which a handler's context shares with `FleetMesh`. */
+import type { GatherOptions } from '../../platform/gather-types.ts';
+
+/** Chooses among the members that handle a contract. Default: all of them. */
+export interface MemberSelector {
+  /** Only these members. The name of an agent stands for all of its instances. */
+  readonly members?: readonly string[];
+  /** Only members with all of these labels. A member has its own and those of its node. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** The options of `FleetMesh.act`. */
+export interface ActOptions extends MemberSelector {
+  /** The target time, as a date or in milliseconds since the epoch. Default: as soon as the members are predicted to be ready. */
+  readonly at?: Date | number;
+  /** The share of the invited members that must be prepared, above 0 and at most 1. Default: 1. */
+  readonly quorum?: number;
+  /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
+  readonly windowMs?: number;
+  /** The time limit for preparing without `at`, and for `commit`, in milliseconds. Default: a minute more than is predicted. */
+  readonly timeoutMs?: number;
+  /** The time that is allowed for stalls between the decision and the target time, in milliseconds. Default: 100. */
+  readonly marginMs?: number;
+  /** In a cluster, only the members of one node, which then needs no root: this node, or the one that a client asks. Default: false. */
+  readonly local?: boolean;
+  /** A repeated key returns the result of the first operation, and nothing runs again. */
+  readonly idempotencyKey?: string;
+  /** Aborts the operation if it has not been decided yet, and rejects the call with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** How an operation ended. */
+export interface ActResult {
+  /** The id of the operation, which its members get as their idempotency key. */
+  readonly id: string;
+  /** The type of the contract. */
+  readonly type: string;
+  /** `commit` if a quorum was prepared in time. */
+  readonly decision: 'commit' | 'abort';
+  /** Why it was decided so. */
+  readonly reason: string;
+  /** The target time in milliseconds since the epoch. Null if the operation was aborted before it had one. */
+  readonly at: number | null;
+  /** The half-width of the window, in milliseconds. */
+  readonly windowMs: number;
+  /** How many members ended in each way. */
+  readonly counts: ActCounts;
+  /** The nodes that did not answer the invitation or did not report. The members of the latter count as `unknown` and are not listed. */
+  readonly unreachable: readonly string[];
+  /** The outcome of each invited member, ordered by name. */
+  readonly members: readonly MemberOutcome[];
+}
+
+/** `committed`, `aborted`, `missed`, `failed` and `unknown` add up to `invited`. */
+export interface ActCounts {
+  /** The members that were asked to prepare. */
+  readonly invited: number;
+  /** Those whose `prepare` is known to have succeeded. */
+  readonly prepared: number;
+  /** Those whose `commit` succeeded. */
+  readonly committed: number;
+  /** Those of the committed whose `commit` was called inside the window. */
+  readonly insideWindow: number;
+  /** Those of `insideWindow` whose clock bound is too wide to prove it. */
+  readonly uncertain: number;
+  /** Those that were told to abort, were stopped by a halt or a policy, or left. */
+  readonly aborted: number;
+  /** Those that were not prepared, or did not have the decision, at the target time. */
+  readonly missed: number;
+  /** Those whose `prepare` or `commit` threw. */
+  readonly failed: number;
+  /** Those whose report was lost, or whose `commit` did not return. They may have committed. */
+  readonly unknown: number;
+  /** The members that matched, but were not invited because they are quarantined. */
+  readonly quarantined: number;
+}
+
+/** What one member did in an operation. */
+export interface MemberOutcome {
+  /** The member's name. */
+  readonly name: string;
+  /** Its node. Null in an embedded fleet, and for a requested name that no member has. */
+  readonly node: string | null;
+  /** As in `ActCounts`. */
+  readonly outcome: 'committed' | 'aborted' | 'missed' | 'failed' | 'unknown';
+  /** How many milliseconds after the target time its `commit` was called, on its own clock. */
+  readonly lateMs?: number;
+  /** The largest possible error of `lateMs`. */
+  readonly clockBoundMs?: number;
+  /** How many milliseconds its `prepare` took, if it succeeded. */
+  readonly prepareMs?: number;
+  /** Why it did not commit. */
+  readonly reason?: string;
+}
+
+/** The options of a cascade. Those of an action apply to each phase; `quorum` and `windowMs` replace the strategy's own. */
+export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local'> {
+  /**
+   * `wave`: one member of each sector, then one of each cluster, then the rest; it stops at a phase that misses its quorum. `parallel`: all at
+   * once. `priority-first`: by impedance class, and it always continues. Default: `wave`.
+   */
+  readonly strategy?: 'wave' | 'parallel' | 'priority-first';
+}
+
+/** One action of a cascade. */
+export interface CascadePhase {
+  /** Whom it was for, such as `sectors` or `class D`. */
+  readonly name: string;
+  /** Whether a quorum of its members committed. */
+  readonly reached: boolean;
+  /** The outcome of each of them. */
+  readonly result: ActResult;
+}
+
+/** How a cascade ended. */
+export interface CascadeResult {
+  /** Whether it had members, every phase reached its quorum, and nobody was skipped. */
+  readonly completed: boolean;
+  /** The phases that had members and ran, in order. */
+  readonly phases: readonly CascadePhase[];
+  /** The names of the selected members that no phase lists, as after a wave has stopped. */
+  readonly skipped: readonly string[];
+}
+
+/** The options of `ctx.gather`. They are stored, so none is a function. */
+export interface HandlerGatherOptions extends Omit<GatherOptions, 'agreeOn' | 'signal'> {
+  /** Only answers that are equal in this field count towards one quorum. `.` stands for the whole answer. */
+  readonly agreeOn?: string;
+}
