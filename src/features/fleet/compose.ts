@@ -1,4 +1,7 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
+import { canonicalJson } from '../../core/kernel/index.ts';
+import { FLOW_ROOM, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
+import type { FlowPort } from '../flow/port.ts';
 import { callbackMethod } from './callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, partitionHost } from './names.ts';
@@ -6,25 +9,40 @@ import { fleetMemories, Learn, memoryAgent, memoryMethods } from './recall.ts';
 import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
 import { toolAgent } from './tool-calls.ts';
-import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
+import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
   readonly shared: SharedFlowOptions;
 }
 
-export function composeFleet(
-  parts: FleetParts,
-  { memory, remote, flags, cluster, mesh, partition = 0 }: FleetServices,
-): ComposedFleet {
+/** The probe of a fleet that has a single host. */
+export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
+  return {
+    status: () => withHost((host) => host.ask(FLOW_ROOM, { ask: 'status' })) as Promise<FlowStatus>,
+    async hasState({ name }, key) {
+      const prefix = statePrefix(stateOwner(name, canonicalJson(key)).owner);
+      return (await withHost((host) => host.read(FLOW_ROOM, { table: STATE_TABLE, prefix, limit: 1 }))).length > 0;
+    },
+  };
+}
+
+export function shardsOf(agents: FleetDefinition['agents']): ShardSupport[] {
+  return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
+}
+
+export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
+  const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
+  const broker = shardsOf(agents)[0]?.broker(name, agents, services);
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
   const system = [
     memoryAgent(memory),
     callAgent(remote),
     toolAgent(),
     meshAgent(mesh, partition),
+    ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
   ];
   const accepted = timetables.length > 0 ? [...inputs, ClockReport] : inputs;

@@ -11,7 +11,7 @@ import { rulesProblem } from '../memory/core/conflicts.ts';
 import { anEmbeddings, aReranker, type Embeddings } from '../memory/embeddings.ts';
 import type { MemoryOptions } from '../memory/index.ts';
 import { FLEET_BRAND } from './brand.ts';
-import { composeFleet } from './compose.ts';
+import { composeFleet, shardsOf } from './compose.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
@@ -54,8 +54,21 @@ export function fleet(options: FleetOptions): FleetDefinition {
     onApproval: is.function,
     onAlert: is.function,
   });
-  const { name, agents, inputs = [], outputs = [], schedules = [], flags = [], policy, embeddings, memory, ...shared } = options;
+  const {
+    name,
+    agents: given,
+    inputs = [],
+    outputs = [],
+    schedules = [],
+    flags = [],
+    policy,
+    embeddings,
+    memory,
+    ...shared
+  } = options;
   const owner = `fleet ${name}`;
+  const shards = shardsOf(given);
+  const agents = [...given, ...(shards[0]?.companions(name, given) ?? [])];
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
@@ -65,12 +78,12 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const leaving = plans.flatMap(({ says }) => says.filter((one) => !plans.some(({ takes }) => has(takes, one))));
   const parts = {
     name,
-    agents: [...agents],
+    agents,
     inputs: distinct([...entering, ...inputs]),
     offers,
     outputs: distinct([...leaving, ...outputs]),
     timetables,
-    flags: [...new Set(flags)],
+    flags: [...new Set([...flags, ...shards.flatMap(({ goals }) => goals)])],
     policy,
     retention: shared.retention,
   };

@@ -15,6 +15,7 @@ import { CLUSTER_RULES } from './cluster/options.ts';
 import { encryptedFields } from './cluster/security/fields.ts';
 import { isKeySource } from './cluster/security/options.ts';
 import { CommandServer } from './command-server.ts';
+import { localProbe } from './compose.ts';
 import { findFleet } from './connection.ts';
 import { hostFlags } from './flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
@@ -78,7 +79,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       );
       const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
-      const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh });
+      const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
+      const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh, shards });
       await memory.openIfStored();
       const flow = await host.open(
         { ...options, home, onFailed },

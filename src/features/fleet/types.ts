@@ -5,7 +5,7 @@ import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
 import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
 import type { FlowInternals } from '../flow/describe.ts';
-import type { FlowEvent } from '../flow/core/index.ts';
+import type { FlowEvent, FlowStatus, Layout } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Embeddings, Memory, MemoryOptions } from '../memory/index.ts';
 import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
@@ -156,11 +156,33 @@ export interface FleetServices {
   readonly remote: RemoteCalls;
   /** Default: every flag has its default. */
   readonly flags?: Pick<FlagStore, 'read'>;
+  /** Default: every shard is idle, and no incident is open. */
+  readonly shards?: ShardProbe;
   /** The id of the fleet's cluster, if it has one. */
   readonly cluster?: string;
   readonly partition?: number;
   /** Default: actions and gathers fail. */
   readonly mesh?: HandlerMesh | undefined;
+}
+
+/** Where the load and the halts of a fleet's shards are read. */
+export interface ShardProbe {
+  /** The state directory with the halt record. A simulation has none. */
+  readonly home?: string;
+  /** Absent in an embedded fleet. */
+  readonly layout?: Layout;
+  /** Rejects if no node holds the partition, or once the signal aborts. */
+  status(partition: number, signal: AbortSignal): Promise<FlowStatus>;
+  /** Whether the agent has a state for this ordering key. */
+  hasState(agent: Agent['plan'], key: string): Promise<boolean>;
+}
+
+/** What a shard brings to its fleet, so that other fleets load none of it. */
+export interface ShardSupport {
+  readonly goals: readonly FeatureFlag[];
+  /** Called on the first shard of a fleet. Returns the agents to add, and throws if the given ones do not fit together. */
+  companions(fleet: string, agents: readonly Agent[]): Agent[];
+  broker(fleet: string, agents: readonly Agent[], services: FleetServices): Agent;
 }
 
 export interface ComposedFleet {

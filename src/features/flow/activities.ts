@@ -108,7 +108,8 @@ export class FlowActivities {
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
       onStorageFailure: (error) => port.onStorageFailure?.(error),
-      hasBudget: (hooks.budget ?? plan.budget ?? plan.perKey?.budget) !== undefined && !isSystemAgent(plan.name),
+      hasBudget:
+        (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
         port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,

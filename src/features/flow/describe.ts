@@ -110,6 +110,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const acting = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
   if (acting !== undefined)
     throw new InvalidOptionError(`${owner}: the agent ${acting.plan.name} has actions, which need fleet()`);
+  const shard = fleet === undefined ? options.agents.find(({ plan }) => plan.isShard === true) : undefined;
+  if (shard !== undefined) throw new InvalidOptionError(`${owner}: ${shard.plan.name} is a shard, which needs fleet()`);
   const takes = eitherName(owner, options, 'inputs', 'takes');
   const says = eitherName(owner, options, 'outputs', 'says') ?? [];
   const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');

@@ -112,7 +112,8 @@ export function errorFrom(stored: StoredError): Error {
   const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
   if (kind === 'cancelled') return asFinal(new CancelledError(message));
   if (kind === 'deadlock') return asFinal(new DeadlockError(message));
-  if (kind === 'failed') return asFinal(new MessageFailedError(message, reason === undefined ? {} : { reason }));
+  if (kind === 'failed')
+    return asFinal(Object.assign(new MessageFailedError(message, reason === undefined ? {} : { reason }), fields));
   const error = new (wasFinal === true ? NonRetryableError : Error)(
     message,
     cause === undefined ? {} : { cause: errorFrom(cause) },

@@ -60,6 +60,11 @@ interface WaitGroup {
   open: Started[];
 }
 
+/** A contract whose call passes the handler's own message on to one of the agents that offer it. */
+export interface AddressedContract extends Contract {
+  readonly to?: string;
+}
+
 export class Operations {
   readonly steps: StepRunner;
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
@@ -255,7 +260,7 @@ export class Operations {
 
   #call(
     kind: 'call' | 'callAll',
-    contract: Contract,
+    contract: AddressedContract,
     list: readonly unknown[],
     concurrency: number,
     decode: (ending: Ending, parts: readonly Json[]) => unknown,
@@ -283,6 +288,7 @@ export class Operations {
         do: 'call',
         ...operation,
         ...(inner && { type: MESH_TYPE }),
+        ...(contract.to && { to: contract.to }),
         concurrency,
         ...(isRepeated ? { isRepeated } : {}),
       });

@@ -70,7 +70,7 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
 }
 
 export function runtimeOf(
-  { name, says, offers = [], budget, perKey }: FlowAgent,
+  { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
   onClose: AgentRuntime['onClose'],
   ofFlow?: Budget,
 ): AgentRuntime {
@@ -78,7 +78,7 @@ export function runtimeOf(
     name,
     outputs: says,
     offers,
-    hasDollarBudget: (budget?.usd ?? perKey?.budget?.usd ?? ofFlow?.usd) !== undefined,
+    hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? ofFlow?.usd) !== undefined,
     onClose,
   };
 }
@@ -97,6 +97,7 @@ function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' 
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     ...(failed === undefined ? {} : { step: failed.name }),
     ...(isMismatch === undefined ? {} : { isMismatch }),
+    ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
   };
   const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
   return new ActivityError(messageOf(error), { retryable, cause: error, data: failure as unknown as Json });
@@ -125,8 +126,8 @@ class HandlerRun implements SuspendedRun {
   #restoreTimeLimit: (() => void) | null = null;
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
-    const idempotencyKey =
-      payload.restart === undefined ? io.idempotencyKey : `${io.idempotencyKey}~${payload.restart.slice(-12)}`;
+    const key = payload.requestKey ?? io.idempotencyKey;
+    const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
     // An at-most-once handler must not be run again from the top, so it waits in memory.
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
     this.#agent = agent;

@@ -105,13 +105,13 @@ export class StepRunner {
     return result;
   }
 
-  /** Resolves with whether there is room in the budgets. If not, the operation is paused. */
+  /** Resolves with whether there is room in the budgets. If not, the operation is paused or has failed. */
   async admit(operation: Operation, reserve?: Spend): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
     await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }) });
-    if (execution.isOver || pauses() > before) return false;
+    if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;

@@ -44,14 +44,14 @@ export function fits(flag: FeatureFlag, setting: FlagSetting): boolean {
 }
 
 /** A key has a fixed place for each flag, so raising the percentage only adds keys, and different flags reach different keys. */
-function valueFor(flag: FeatureFlag, setting: FlagSetting | undefined, key: string): FlagValue {
+export function valueFor(flag: FeatureFlag, setting: FlagSetting | undefined, key: string): FlagValue {
   if (setting === undefined || !fits(flag, setting)) return flag.default;
   const place = Number.parseInt(sha256Hex(`${flag.name} ${key}`).slice(0, 8), 16) / 2 ** 32;
   return place * 100 < setting.percent ? setting.value : flag.default;
 }
 
 /** As JSON text. */
-function keyOf({ message }: AgentContext, { takes }: FlowAgent): string {
+export function keyOf({ message }: Pick<AgentContext, 'message'>, { takes }: FlowAgent): string {
   const contract = takes.find(({ type }) => type === message.type);
   return (contract && orderingKeyOf(contract, message.data)) ?? JSON.stringify(message.correlation);
 }

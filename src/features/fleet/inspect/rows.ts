@@ -1,6 +1,13 @@
 /** One message at one agent, and its states. Pure. */
 import type { Json } from '../../../core/kernel/index.ts';
-import { type FlowMessage, isSystemAgent, type ItemRecord, OUTPUT_AGENT, TOOL_AGENT } from '../../flow/core/index.ts';
+import {
+  BROKER_AGENT,
+  type FlowMessage,
+  isSystemAgent,
+  type ItemRecord,
+  OUTPUT_AGENT,
+  TOOL_AGENT,
+} from '../../flow/core/index.ts';
 
 /** In the order in which they decide the state of an input. */
 export const OPEN_STATES = ['approval', 'running', 'waiting', 'queued'] as const;
@@ -35,9 +42,12 @@ export function isFinal(state: string): boolean {
   return FINAL_STATES.some((one) => one === state);
 }
 
-/** The work of Skein's own agents is listed only if it needs a person. */
+/** The work of Skein's own agents is listed only if it needs a person, or is a request for shards. */
 export function isListed({ agent, state }: Pick<MessageRow, 'agent' | 'state'>): boolean {
   return (
-    !isSystemAgent(agent) || state === 'failed' || ((agent === OUTPUT_AGENT || agent === TOOL_AGENT) && state === 'approval')
+    !isSystemAgent(agent) ||
+    agent === BROKER_AGENT ||
+    state === 'failed' ||
+    ((agent === OUTPUT_AGENT || agent === TOOL_AGENT) && state === 'approval')
   );
 }

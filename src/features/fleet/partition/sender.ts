@@ -4,7 +4,7 @@
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, spread } from '../../flow/core/index.ts';
+import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, receivedTypes, spread } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { keyOfName } from '../../flow/client.ts';
 import { decodeError } from '../wire.ts';
@@ -62,7 +62,11 @@ export class Sender {
 
   send(contract: Contract, input: SentInput): Promise<Receipt> {
     const layout = this.#layout;
-    const receivers = this.#receivers.get(input.type)!.filter(({ name }) => name === (input.to ?? name));
+    const receivers = this.#receivers
+      .get(input.type)!
+      .filter((agent) =>
+        input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
+      );
     const key = orderingKeyOf(contract, input.value);
     // A chosen id must be found without its message, so it decides where the message enters, and that partition recognises it again.
     const name =

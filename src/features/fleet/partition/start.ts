@@ -15,7 +15,7 @@ import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import { runTimetable } from '../schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
-import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices } from '../types.ts';
+import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardProbe } from '../types.ts';
 import type { PartitionMemory } from '../uncommitted-learns.ts';
 import type { FlowInternals } from '../../flow/describe.ts';
 import { runJob } from '../users/jobs.ts';
@@ -91,11 +91,21 @@ export async function startPartitions(
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
+  const shards: ShardProbe = {
+    home: node.home,
+    layout,
+    hasState: async (agent, key) => (await router.readState(agent, key)) !== null,
+    status: (number, signal) =>
+      node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)
+        ? Promise.reject(new SkeinError('unreachable', 'no node holds the partition'))
+        : link.insist(number, { op: 'status' }, AbortSignal.any([signal, link.closed])),
+  };
   const compose = (until: AbortSignal, own: RecallStore = memory, partition = 0): ComposedFleet =>
     definition.compose({
       memory: own,
       remote: calls.until(until),
       flags,
+      shards,
       cluster: node.fleet.id,
       mesh: services.mesh,
       partition,

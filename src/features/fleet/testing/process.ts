@@ -9,6 +9,7 @@ import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
 import type { ApprovalSetup } from '../../flow/approval-setup.ts';
 import type { FlowDescription, FlowEngine } from '../../flow/describe.ts';
+import type { FlowPort } from '../../flow/port.ts';
 import { HandlerActivities } from './activities.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -39,6 +40,10 @@ export const CRASHED: Error = new SkeinError('crashed', 'the simulated process w
 export class SimulatedProcess {
   readonly engine: FlowEngine;
   readonly commands: HostCommands;
+  readonly queries: Pick<FlowPort, 'ask' | 'read'> = {
+    ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
+    read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
+  };
   readonly #machine: Machine;
   readonly #host: Host;
   readonly #activities: HandlerActivities;
@@ -59,8 +64,7 @@ export class SimulatedProcess {
           const submission = { number: (this.#submissions += 1), room: 'flow', requests };
           return this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
         },
-        ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
-        read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
+        ...this.queries,
         defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(alive(callback)),
         now: () => oscillator.now(),
         after(ms, callback) {

@@ -17,6 +17,7 @@ import { FLOW_REALM } from '../../flow/inspect.ts';
 import { describeFlow } from '../../flow/describe.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { ClockReport, type Timetable } from '../schedules.ts';
+import { localProbe } from '../compose.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SimulatedMemories } from './memories.ts';
 import { CRASHED, type Machine, SimulatedProcess } from './process.ts';
@@ -60,11 +61,12 @@ export class World {
       Object.entries(flags).map(([flag, value]) => [flag, { value, percent: 100, by: '', reason: '', at: 0 }]),
     );
     const services = { memory: new SimulatedMemories(), remote: { call }, flags: { read: () => Promise.resolve(settings) } };
+    const shards = localProbe((use) => this.attempt(({ queries }) => use(queries)));
     const mesh: HandlerMesh | undefined = onMesh && {
       run: async ({ kind, type, data }) => (await onMesh(kind, type, data)) ?? null,
       abort: async () => {},
     };
-    const { options, internals } = definition.compose({ ...services, mesh });
+    const { options, internals } = definition.compose({ ...services, mesh, shards });
     const address = hostAddress(FLOW_REALM, options.name);
     const description = describeFlow({ ...options, ...internals }, address);
     const { agents, takes: inputs, says: outputs } = description.plan;

@@ -191,6 +191,13 @@ export class Budgets {
     return true;
   }
 
+  /** Whether something is left of `leftUsd` beside the item's other reservations, and at least `wantedUsd`. */
+  fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
+    let left = Math.round(leftUsd * NANO);
+    for (const [position, { nanoUsd }] of this.#reservations.get(itemKey) ?? []) if (position !== at) left -= nanoUsd;
+    return left >= Math.max(1, Math.round(wantedUsd * NANO));
+  }
+
   /** The first that an item holds. */
   reservationOf(itemKey: string): Reservation | null {
     const [held] = this.#reservations.get(itemKey)?.values() ?? [];

@@ -39,7 +39,9 @@ export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
 export {
+  BROKER_AGENT,
   CALL_AGENT,
+  receivedTypes,
   FLOW_ROOM,
   type BreakerOptions,
   type Debounce,

@@ -12,6 +12,9 @@ export const CALL_AGENT = 'skein-call';
 export const MESH_AGENT = 'skein-mesh';
 export const MESH_TYPE = 'skein.intent.mesh.v1';
 
+/** The system agent that receives the requests for a fleet's shards, and awards each to one of them. It precedes them in the plan. */
+export const BROKER_AGENT = 'skein-shards';
+
 export interface FlowAgent {
   /** `signal`: a word in lower case. */
   readonly name: string;
@@ -28,6 +31,10 @@ export interface FlowAgent {
   readonly budget?: Budget;
   /** Only its steps that reserve wait for a budget, and they take what is left if that is less. */
   readonly isMetered?: true;
+  /** What it offers reaches it only through `BROKER_AGENT`, or addressed by name. */
+  readonly isShard?: true;
+  /** The most that one message may spend and reserve, in US dollars. */
+  readonly maxCostUsd?: number;
   /** In a cluster: the labels of the nodes that may run it. */
   readonly placement?: Readonly<Record<string, string>>;
   /**
@@ -118,9 +125,16 @@ export function offerersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, re
   return offerers;
 }
 
+/** The types that the agent receives without being addressed. */
+export function receivedTypes({ takes, offers = [], isShard }: FlowAgent): ReadonlySet<string> {
+  const types = new Set(takes.map(({ type }) => type));
+  if (isShard === true) for (const { type } of offers) types.delete(type);
+  return types;
+}
+
 /** Why a contract with these offerers cannot be sent or called, or null. */
 export function findAmbiguity(type: string, offerers: readonly string[] = []): string | null {
-  if (offerers.length < 2) return null;
+  if (offerers.length < 2 || offerers[0] === BROKER_AGENT) return null;
   return `${type} is offered by both ${offerers[0]} and ${offerers[1]}: a call needs one result, so ask them with mesh.gather of a fleet`;
 }
 

@@ -5,6 +5,7 @@ import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
 import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
+import { BROKER_AGENT } from './plan.ts';
 import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
@@ -22,8 +23,8 @@ export class Recovery {
     this.#work = work;
   }
 
-  /** Makes an item that is not running a dead letter. */
-  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects): void {
+  /** Makes an item that is not running a dead letter. `mayReassign` tells its caller that another shard may try. */
+  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
     const work = this.#work;
     const { record, message } = item;
     if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
@@ -44,7 +45,12 @@ export class Recovery {
     };
     this.retain(item, { ...about, progress: progressOf(record) }, out);
     work.remove(item, true, context.now, out);
-    work.passOn(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
+    work.passOn(
+      item,
+      { error: { ...failureOf(record.agent, record.type, refusal), ...(mayReassign && { fields: { mayReassign } }) } },
+      context,
+      out,
+    );
   }
 
   /**
@@ -79,8 +85,13 @@ export class Recovery {
     return letter;
   }
 
-  retain({ key, record }: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
-    const owner = record.caller?.key ?? record.owner ?? this.retained.get(key)?.owner;
+  /** The key of the item that has called this one. */
+  ownerOf({ key, record }: Item): string | undefined {
+    return record.caller?.key ?? record.owner ?? this.retained.get(key)?.owner;
+  }
+
+  retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
+    const [{ key, record }, owner] = [item, this.ownerOf(item)];
     this.retained.put(key, { ...kept, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
   }
 
@@ -158,7 +169,10 @@ export class Recovery {
       for (const to of partitions) this.#work.partition!.streams.send(to, { is: 'release-callees', owner }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
-        if (rest.letter === undefined) this.discard(key, now, out);
+        // The request has ended without this shard, so retrying its dead letter would do the work twice.
+        const isReplaced = rest.letter !== undefined && owner.startsWith(`${BROKER_AGENT}/`);
+        if (isReplaced) out.settleLetter?.(`own/${rest.letter}`);
+        if (rest.letter === undefined || isReplaced) this.discard(key, now, out);
         else this.retained.put(key, rest, out);
       }
     }

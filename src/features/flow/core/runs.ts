@@ -18,11 +18,11 @@ import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
 import type { Line } from './line.ts';
-import { isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
+import { BROKER_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
 import { type StateChange, stateOwner, States } from './state.ts';
-import { EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
+import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import { link, linkState } from './user-index.ts';
 import { applyWrite, discardStream } from './views.ts';
@@ -149,6 +149,8 @@ export class Runs {
     if (edition !== undefined) payload.edition = edition;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
+    const caller = line.agent.isShard === true ? work.recovery.ownerOf(item) : undefined;
+    if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`; // a chosen id can recur
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
@@ -206,6 +208,7 @@ export class Runs {
       case 'wait':
         return work.waits.begin(item, report, now, out);
       case 'admit':
+        if (this.#refuseOverCost(item, report, out)) return;
         if (
           work.keyLimits.admit(item, report.at, report.reserve) &&
           this.budgets.admit(item.record.agent, item.key, report.at, report.reserve, now, out)
@@ -346,6 +349,18 @@ export class Runs {
         return work.requeue(item);
       }
     }
+  }
+
+  /** Fails an operation that does not fit under `maxCostUsd`: unlike a budget, that never renews. Compensations always run. */
+  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
+    const { name, maxCostUsd } = this.#work.lineOf(item).agent;
+    if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
+    const [spent, wanted] = [item.record.usage?.usd ?? 0, report.reserve?.usd ?? 0];
+    if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
+    const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
+    this.#release(item, report.at, out);
+    this.#work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
+    return true;
   }
 
   #release(item: Item, at: number, out: ColdEffects): void {
@@ -562,7 +577,8 @@ export class Runs {
     this.#countFailure(agent.name, now, out);
     if (isFault) this.editions.judge(item, null, isLast, now, out);
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
-    if (isLast && !fallsBack) return work.recovery.giveUp(item, refusal, context, out);
+    const mayReassign = agent.isShard === true && agent.kind !== 'once' && (!isFinal || record.failure?.isExhausted === true);
+    if (isLast && !fallsBack) return work.recovery.giveUp(item, refusal, context, out, mayReassign);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
     const ids = sampledIds(item.trace);
     out.audit({

@@ -37,6 +37,8 @@ export interface AgentPayload {
   readonly edition?: string;
   /** Counts the runs for this message. Absent in an activity that record version 1 started. */
   readonly run?: number;
+  /** Replaces the idempotency key of a request that may go to several shards in turn. */
+  readonly requestKey?: string;
   /** There is a step log to read. */
   readonly hasSteps?: true;
   /** The owner of the state to read. Absent: there is none. */

@@ -44,6 +44,8 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** The step or call whose failure the handler did not deal with. */
   readonly step?: string;
+  /** It is not retried only because a step has used up its own attempts. */
+  readonly isExhausted?: true;
   /** The handler does not match the step log. */
   readonly isMismatch?: true;
 }
@@ -142,7 +144,13 @@ export type StepRequest =
       readonly rank?: number;
     })
   /** The arguments were staged before, as `RepeatedCall`s if it `isRepeated`. `type` is the contract, if that is not the name. */
-  | (Operation & { readonly do: 'call'; readonly concurrency: number; readonly isRepeated?: true; readonly type?: string })
+  | (Operation & {
+      readonly do: 'call';
+      readonly concurrency: number;
+      readonly isRepeated?: true;
+      readonly type?: string;
+      readonly to?: string;
+    })
   /** Asks for room in the budgets. The operation is paused if there is none. */
   | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
   | (Operation & {

@@ -23,7 +23,7 @@ import { destinationOf, orderingKeyOf } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { CALL_AGENT, consumersOf, FLOW_ROOM, type FlowPlan, offerersOf } from './plan.ts';
+import { CALL_AGENT, consumersOf, FLOW_ROOM, type FlowPlan, offerersOf, receivedTypes } from './plan.ts';
 import { failureOf, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './speech.ts';
@@ -122,8 +122,8 @@ export class Workload implements Lifecycle {
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersOf(agents);
-    for (const { name, takes } of agents)
-      for (const type of new Set(takes.map((one) => one.type))) this.#takers.set(type, [...(this.#takers.get(type) ?? []), name]);
+    for (const agent of agents)
+      for (const type of receivedTypes(agent)) this.#takers.set(type, [...(this.#takers.get(type) ?? []), agent.name]);
   }
 
   lineOf(item: Item): Line {
@@ -388,16 +388,22 @@ export class Workload implements Lifecycle {
     const { at, kind, name, type = name, concurrency } = request;
     const operation = operationOf(request);
     const { correlation } = caller.record;
-    const agent = this.offerers.get(type)![0]!;
+    const agent = request.to ?? this.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
+    if (!this.offers(agent, type)) {
+      const error = failureOf(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
+      return this.endOperation(caller, operation, { error: { ...error, fields: { mayReassign: true } } }, out);
+    }
     const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
     if (loop !== null) return this.endOperation(caller, operation, { error: failureOf(agent, type, loop) }, out);
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
-    const source = this.sourceOf(caller.record.agent);
+    // A request that is passed on keeps its sender, so that policies apply to the agent that asked.
+    const { source, time } =
+      request.to === undefined ? { source: this.sourceOf(caller.record.agent), time: now } : caller.message!;
     const about = {
       source,
-      time: now,
+      time,
       correlation,
       causation: caller.id,
       approvals: [],

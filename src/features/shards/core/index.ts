@@ -5,4 +5,5 @@ export { type FleetRoomOptions, FleetRoom, type FleetView } from './fleet-room.t
 export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
 export { GROWTH, type GrowthRules } from './meta-loop.ts';
 export { checksumOf } from './request-checksum.ts';
+export { rankBids } from './roster.ts';
 export { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';

@@ -12,18 +12,11 @@
  * restart begins anew: it is never shorter for that.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import { type Id, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import { type Id, type Json, type Millis } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
-import {
-  acquireLease,
-  CapabilityMatcher,
-  type LeaseRecord,
-  nextRetry,
-  NO_LEASE,
-  renewLease,
-} from '../../../core/structures/index.ts';
+import { acquireLease, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../core/structures/index.ts';
 import { traceOf } from './duties.ts';
-import { canDo, hasHandler, type Roster } from './roster.ts';
+import { canDo, hasHandler, rankBids, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';
 
 const OPEN_MAX = 1024; // a program that needs more at once waits for some; each may cost a message to every shard
@@ -338,25 +331,13 @@ export class Needs {
     const offering = [...offers!.keys()].filter(
       (address) => !spent.has(address) && !denied.has(address) && roster.get(address) !== undefined,
     );
-    const drawn = offering
-      .map((address) => ({ address, lot: sha256Hex(`${id} ${address}`) }))
-      .toSorted((a, b) => (a.lot < b.lot ? -1 : 1));
     const { of: scores, unknown } = roster.scores(now);
-    const matcher = new CapabilityMatcher(drawn.length);
-    const cost = drawn.map(({ address }, n) => {
+    const bids = offering.flatMap((address) => {
       const { view } = roster.get(address)!;
-      matcher.describe(
-        n,
-        view.capabilities.map((capability) => ({ capability })),
-        view.scope,
-      );
-      return offers!.get(address)! + 1000 - (scores.get(address) ?? unknown);
+      const cost = offers!.get(address)! + 1000 - (scores.get(address) ?? unknown);
+      return view.capabilities.includes(need_type) ? [{ address, scope: view.scope, cost }] : [];
     });
-    const prefer = Object.entries(scope)
-      .slice(0, 8)
-      .map(([attribute, value]) => ({ attribute, value }));
-    const [best] = matcher.match({ needs: [{ capability: need_type }], prefer, limit: 1 }, cost);
-    return best === undefined ? null : drawn[best]!.address;
+    return rankBids(id, bids, scope)[0]?.address ?? null;
   }
 
   #give(id: string, open: Open, to: string, turn: Turn): void {

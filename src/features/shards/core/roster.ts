@@ -3,7 +3,8 @@
  * a restart it is there again within a heartbeat. Who is silent for a lease is gone; no clock of another host is ever asked.
  */
 import type { fleet, memory } from '../../../core/contracts/index.ts';
-import type { Millis } from '../../../core/kernel/index.ts';
+import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import { CapabilityMatcher } from '../../../core/structures/index.ts';
 import { Reputation } from '../../memory/trust/index.ts';
 
 export const SHARDS_MAX = 128; // each hears each: beyond it heartbeats alone are 32,000 messages a second
@@ -111,6 +112,24 @@ export class Roster {
   scores(now: Millis): { readonly of: ReadonlyMap<string, number>; readonly unknown: number } {
     return { of: this.#record.scores(RULES, now), unknown: RULES.initial };
   }
+}
+
+/** Best first: by the first eight labels of `scope` in their order, then by cost, then by a draw that depends only on the request. */
+export function rankBids<B extends { readonly address: string; readonly scope: fleet.Scope; readonly cost: number }>(
+  request: string,
+  bids: readonly B[],
+  scope: fleet.Scope,
+): B[] {
+  const drawn = bids
+    .map((bid) => ({ bid, lot: sha256Hex(`${request} ${bid.address}`) }))
+    .toSorted((a, b) => (a.lot < b.lot ? -1 : 1));
+  const matcher = new CapabilityMatcher(drawn.length);
+  for (const [n, { bid }] of drawn.entries()) matcher.describe(n, [], bid.scope);
+  const prefer = Object.entries(scope)
+    .slice(0, 8)
+    .map(([attribute, value]) => ({ attribute, value }));
+  const costs = drawn.map(({ bid }) => bid.cost);
+  return matcher.match({ needs: [], prefer, limit: drawn.length }, costs).map((n) => drawn[n]!.bid);
 }
 
 /** Whether it would offer. */

@@ -1,0 +1,91 @@
+/**
+ * The system agent that takes each request for a fleet's shards, collects their bids and calls the winner. The award is a stored
+ * step and the call is durable, so a request has one shard at a time whichever node fails.
+ */
+import { backoffMs } from '../../../core/structures/retry.ts';
+import { BROKER_AGENT } from '../../flow/core/index.ts';
+import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import type { AddressedContract } from '../../flow/operations.ts';
+import { keyOf, valueFor } from '../flags/read.ts';
+import type { FleetServices } from '../types.ts';
+import { collectBids, labelOf, type Round } from './bids.ts';
+import { INCIDENT_AGENT } from './incidents.ts';
+import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
+import type { ShardAgent } from './types.ts';
+
+const [PAUSE_MS, PAUSE_MS_MAX] = [250, 60_000];
+
+type BrokerContext = Pick<AgentContext, 'message' | 'now' | 'step' | 'sleep' | 'setStatus'>;
+
+interface Market {
+  readonly awards: RecentAwards;
+  readonly fleet: string;
+  readonly plans: readonly Agent['plan'][];
+  readonly services: FleetServices;
+}
+
+export function shardsByType(agents: readonly Agent[]): ReadonlyMap<string, readonly ShardAgent[]> {
+  const shards = agents.filter((one): one is ShardAgent => one.plan.isShard === true);
+  const types = shards.flatMap(({ offers }) => offers.map(({ type }) => type));
+  return new Map(types.map((type) => [type, shards.filter(({ offers }) => offers.some((one) => one.type === type))]));
+}
+
+export function brokerAgent(fleet: string, agents: readonly Agent[], services: FleetServices): Agent {
+  const byType = shardsByType(agents);
+  const market = { fleet, plans: agents.map(({ plan }) => plan), services, awards: recentAwards(services.shards ?? services) };
+  const offers = [...byType].map(([type, [first]]) => first!.offers.find((one) => one.type === type)!);
+  return agent(BROKER_AGENT, { offers, concurrency: 64, maxAttempts: 20, breaker: false }, async (request, ctx) => {
+    const contract = offers.find(({ type }) => type === ctx.message.type)!;
+    for (let shards = byType.get(contract.type)!; ;) {
+      const { bids, paused } = await negotiate(shards, market, ctx);
+      const [winner, hasRivals] = [bids[0]!.shard, bids.length + Object.keys(paused).length > 1];
+      const addressed: AddressedContract = { ...contract, hash: contract.hash, to: winner };
+      try {
+        return await ctx.call(addressed, request);
+      } catch (error) {
+        if (!hasRivals || (error as { readonly mayReassign?: true }).mayReassign !== true) throw error;
+        shards = shards.filter(({ plan }) => plan.name !== winner);
+      } finally {
+        market.awards.delete(ctx.message.id);
+      }
+    }
+  });
+}
+
+/** Waits while every shard that wants the request is paused. The steps are the same for any shards, so a deployment can change those. */
+async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<Round> {
+  for (let rounds = 0; ; rounds += 1) {
+    const round = await ctx.step('bids', () => holdRound(shards, market, ctx));
+    const [best] = round.bids;
+    if (best === undefined || rounds > 0) ctx.setStatus(best === undefined ? { paused: round.paused } : null);
+    if (best !== undefined) return ctx.step(`award to ${best.shard}`, () => round, { ledger: true });
+    await ctx.sleep(backoffMs(rounds, PAUSE_MS, PAUSE_MS_MAX));
+  }
+}
+
+async function holdRound(
+  shards: readonly ShardAgent[],
+  { fleet, plans, services, awards }: Market,
+  { message, now }: BrokerContext,
+): Promise<Round> {
+  const probe = services.shards;
+  const incident = shards.some(({ terms }) => terms.kind === 'swat') ? labelOf(message.data, 'incident') : undefined;
+  const flags = shards.flatMap(({ shard }) => shard.goals);
+  const [conditions = new Map<string, never>(), isIncidentOpen = false, settings] = await Promise.all([
+    probe && surveyShards(fleet, plans, probe),
+    incident !== undefined &&
+      probe?.hasState(
+        plans.find(({ name }) => name === INCIDENT_AGENT)!,
+        incident,
+      ),
+    flags.length === 0 ? undefined : services.flags?.read(),
+  ]);
+  const goals = new Map(
+    flags.map((flag) => [flag.name, valueFor(flag, settings?.get(flag.name), keyOf({ message }, shards[0]!.plan))]),
+  );
+  const round = collectBids(shards, { message, goals, isIncidentOpen }, withAwards(conditions, awards, now));
+  if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
+  if (round.bids.length + Object.keys(round.paused).length > 0) return round;
+  const reasons = Object.entries(round.declined).map(([name, reason]) => `${name}: ${reason}`);
+  throw new NonRetryableError(`no shard takes the request (${reasons.join('; ')})`);
+}

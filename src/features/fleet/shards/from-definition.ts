@@ -1,0 +1,109 @@
+/** Runs a definition that was written for `openShard` as a shard of a fleet. */
+import { checkArgument, InvalidOptionError, is, MessageFailedError } from '../../../core/kernel/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import { type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import {
+  capabilityOf,
+  checkShardOptions,
+  type NeedAnswer,
+  type Shard,
+  type ShardDefinition,
+  type ShardWork,
+} from '../../shards/index.ts';
+import { shard } from './shard.ts';
+
+const TIMEOUT_MS = 600_000; // the default deadline of `need`
+/** Ignoring one of these would change what the shard does or allows. */
+const UNSUPPORTED = ['role', 'peers', 'requires', 'start', 'onActive', 'onChange', 'onAlert', 'onError', 'retention'] as const;
+
+/** The contract by which a fleet calls a capability in the `work` of a definition. Its data and its result are any JSON. */
+export function capabilityContract(capability: string): Contract {
+  checkArgument(
+    'capabilityContract',
+    'capability',
+    capability,
+    is.matching(/^[a-z][a-z0-9_]*$/, 'lower-case letters, digits and _'),
+  );
+  return defineContract(`shards.intent.${capability.replaceAll('_', '-')}.v1`, Type.Unknown());
+}
+
+/**
+ * Makes the `offers` and `work` of a definition for `openShard` a shard of a fleet. Its `kind` and `scope` then take effect.
+ *
+ * @throws InvalidOptionError if an option is invalid or works only with `openShard`.
+ * @example
+ * export default fleet({ name: 'ops', agents: definitions.map(shardFromDefinition) });
+ */
+export function shardFromDefinition(definition: ShardDefinition): Agent {
+  checkArgument('shardFromDefinition', 'definition', definition, is.object);
+  const { handlers, room } = checkShardOptions({ ...definition, home: '.' });
+  const { name, kind = 'domain', scope = {}, offers = [], work = {}, haltScopes: scopes = [] } = definition;
+  const option = UNSUPPORTED.find((key) => definition[key] !== undefined);
+  if (option !== undefined)
+    throw new InvalidOptionError(
+      `shard ${name}: "${option}" works only with openShard(); the shards guide lists what replaces it in a fleet`,
+    );
+  const served = [
+    ...offers.map(({ contract }) => ({ contract, capability: capabilityOf(contract) })),
+    ...Object.keys(work).map((capability) => ({ contract: capabilityContract(capability), capability })),
+  ];
+  const options = {
+    offers: served.map(({ contract }): Contract => contract),
+    kind,
+    scope,
+    scopes,
+    concurrency: room.atOnce ?? 4,
+    timeoutMs: TIMEOUT_MS,
+  };
+  return shard(name, options, async (input, ctx) => {
+    const { capability } = served.find(({ contract }) => contract.type === ctx.message.type)!;
+    try {
+      // It has no steps, so a suspension would repeat its effects.
+      return await ctx.busy(Promise.resolve(handlers.get(capability)!(workOf(capability, input, ctx))));
+    } catch (cause) {
+      throw cause instanceof MessageFailedError ? new NonRetryableError(cause.message, { cause }) : cause;
+    }
+  });
+}
+
+function workOf(
+  capability: string,
+  input: unknown,
+  ctx: Pick<AgentContext, 'runtime' | 'message' | 'signal' | 'idempotencyKey' | 'call'>,
+): ShardWork {
+  const { runtime, message, signal, idempotencyKey } = ctx;
+  const refuse = (what: string): never => {
+    throw new NonRetryableError(`${what} works only with openShard(): define ${runtime.name} with shard() and use its context`);
+  };
+  const need = async (wanted: Contract | string, data: unknown = null, options: object = {}): Promise<NeedAnswer> => {
+    for (const option of Object.keys(options)) refuse(`the option "${option}" of need`);
+    try {
+      return {
+        ok: true,
+        result: await ctx.call(typeof wanted === 'string' ? capabilityContract(wanted) : wanted, data),
+        by: 'fleet',
+      };
+    } catch (error) {
+      if (error instanceof MessageFailedError) return { ok: false, code: 'failed', detail: error.message };
+      throw error;
+    }
+  };
+  const own = new Proxy({ name: runtime.name, active: true, need } as Shard, {
+    get: (known, key) => (typeof key === 'symbol' || key in known ? Reflect.get(known, key) : refuse(`shard.${key}`)),
+  });
+  return {
+    capability,
+    input,
+    signal,
+    idempotencyKey,
+    from: message.source,
+    correlation: message.correlation,
+    caller: null,
+    entity: null,
+    roleFence: null,
+    shard: own,
+    get fence() {
+      return refuse('fence');
+    },
+  };
+}

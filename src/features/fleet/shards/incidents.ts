@@ -1,0 +1,31 @@
+/** The incidents for which SWAT shards work. Each is an ordering key of one agent, whose state says whether it is open. */
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import { agent, type Agent } from '../../flow/index.ts';
+
+const Status = Type.Enum(['open', 'resolved']);
+
+/**
+ * Opens or resolves an incident in a fleet that has a SWAT shard. Without `status` it only reads. The result says whether it is open.
+ *
+ * @example
+ * await ctx.call(IncidentStatus, { incident: 'INC-7', status: 'resolved' });
+ */
+export const IncidentStatus: Contract<
+  { incident: string; status?: 'open' | 'resolved' },
+  { open: boolean },
+  never,
+  'shards.intent.incident-status.v1'
+> = defineContract('shards.intent.incident-status.v1', Type.Object({ incident: Type.String(), status: Type.Optional(Status) }), {
+  orderingKey: 'incident',
+  result: Type.Object({ open: Type.Boolean() }),
+});
+
+export const INCIDENT_AGENT = 'swat-incidents';
+
+export function incidentAgent(): Agent {
+  return agent(INCIDENT_AGENT, { offers: [IncidentStatus], state: false }, ({ status }, ctx) => {
+    if (status === undefined) return { open: ctx.state };
+    ctx.setState(status === 'open' ? true : null);
+    return { open: status === 'open' };
+  });
+}

@@ -1,0 +1,95 @@
+/** Defines a shard as an agent of a fleet. */
+import { fleet } from '../../../core/contracts/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
+import { aContract } from '../../../core/protocol/index.ts';
+import { fieldsOf } from '../../../core/protocol/json-schema.ts';
+import { aFlag } from '../../flow/flag.ts';
+import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
+import { brokerAgent, shardsByType } from './broker.ts';
+import { incidentAgent, type IncidentStatus } from './incidents.ts';
+import type { Contracts, FleetShardOptions, Goals, ShardAgent } from './types.ts';
+
+const LABELS_MAX = 7; // `rankBids` compares eight, of which one is the incident
+
+const RULES = {
+  offers: is.required(is.listOf(aContract, 1)),
+  kind: is.oneOf(...fleet.SHARD_KINDS),
+  scope: is.recordOf(is.text),
+  maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),
+  goals: is.recordOf(aFlag),
+  bid: is.function,
+};
+
+/**
+ * Defines a shard for `fleet`: an agent that competes with other shards for the requests of the contracts that it offers.
+ *
+ * @throws InvalidOptionError if an option is unknown or invalid.
+ * @example
+ * const eu = shard('eu', { offers: [Repair], kind: 'geographic', scope: { region: 'eu' }, maxCostUsd: 2 }, repair);
+ */
+export function shard<
+  const F extends Contracts,
+  const I extends Contracts = readonly [],
+  M = null,
+  const O extends Contracts = readonly [],
+  G extends Goals = Record<never, never>,
+>(
+  name: string,
+  options: FleetShardOptions<I, M, O, F, G>,
+  handler: NoInfer<Handler<I, M, O, F>>,
+  release?: NoInfer<AgentRelease<Handler<I, M, O, F>>>,
+): Agent<NoInfer<I>, NoInfer<O>, readonly (NoInfer<F>[number] | typeof IncidentStatus)[]>;
+export function shard(
+  name: string,
+  options: FleetShardOptions,
+  handler: Handler<Contracts, unknown, Contracts, Contracts>,
+  release?: AgentRelease<typeof handler>,
+): Agent {
+  checkArgument('shard', 'name', name, is.text);
+  const owner = `shard ${name}`;
+  checkArgument(owner, 'options', options, is.object);
+  const { kind = 'domain', scope = {}, maxCostUsd, goals = {}, bid = (): number => 0, ...others } = options;
+  checkOptions(owner, { offers: others.offers, kind, scope, maxCostUsd, goals, bid }, RULES);
+  const problem = findProblem(options);
+  if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
+  const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
+  const base = agent(name, { ...others, ...placed }, handler, release);
+  const defined: ShardAgent = {
+    ...base,
+    plan: { ...base.plan, isShard: true, ...(maxCostUsd !== undefined && { maxCostUsd }) },
+    terms: { kind, scope: { ...scope }, goals: { ...goals }, bid },
+    shard: { goals: Object.values(goals), companions, broker: brokerAgent },
+  };
+  return defined;
+}
+
+function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions): string | null {
+  const { region } = scope;
+  if (kind === 'geographic' && region === undefined) return `a geographic shard needs a region, such as scope: { region: 'eu' }`;
+  if (kind === 'geographic' && (placement?.['region'] ?? region) !== region)
+    return '"placement" and "scope" name different regions';
+  for (const { type, risk, schema } of offers) {
+    if (risk === 'gated') return `${type} is gated, so it cannot be called: use a policy with @approval instead`;
+    const fields = fieldsOf(schema);
+    if (kind === 'swat' && fields.length > 0 && !fields.includes('incident'))
+      return `a SWAT shard takes only requests that name an incident: give ${type} the field "incident"`;
+  }
+  return null;
+}
+
+function companions(name: string, agents: readonly Agent[]): Agent[] {
+  const byType = shardsByType(agents);
+  for (const [type, shards] of byType) {
+    const other = agents.find(({ plan, offers }) => plan.isShard !== true && offers.some((one) => one.type === type));
+    if (other !== undefined)
+      throw new InvalidOptionError(
+        `fleet ${name}: shards offer ${type}, so define ${other.plan.name}, which also does, with shard()`,
+      );
+    if (new Set(shards.flatMap(({ terms }) => Object.keys(terms.scope))).size > LABELS_MAX)
+      throw new InvalidOptionError(
+        `fleet ${name}: the scopes of the shards for ${type} have more than ${LABELS_MAX} label names`,
+      );
+  }
+  const hasSwat = [...byType.values()].flat().some(({ terms }) => terms.kind === 'swat');
+  return hasSwat ? [incidentAgent()] : [];
+}

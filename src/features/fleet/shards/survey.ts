@@ -1,0 +1,84 @@
+/** Reads how busy the shards of a fleet are, and which of them cannot start work. */
+import { join } from 'node:path';
+import { withAncestors } from '../../../core/protocol/index.ts';
+import { HaltRegister } from '../../../runtime/embedded/index.ts';
+import type { FlowAgent } from '../../flow/core/index.ts';
+import { mergeStatus } from '../partition/status.ts';
+import type { ShardProbe } from '../types.ts';
+
+const ANSWER_MS = 3_000;
+const RECENT_MS = 1_000;
+
+export interface Condition {
+  /** Its queued and running messages. */
+  readonly open: number;
+  /** The share of its messages that became dead letters, from 0 to 1. */
+  readonly failureRate: number;
+  readonly isBreakerOpen: boolean;
+  /** Why it cannot start work now, or null. */
+  readonly pause: string | null;
+}
+
+/** By shard. */
+export type Conditions = ReadonlyMap<string, Condition>;
+
+/** By request. */
+export type RecentAwards = Map<string, { readonly shard: string; readonly at: number }>;
+
+const awarded = new WeakMap<object, RecentAwards>();
+const running = new WeakMap<ShardProbe, Promise<Conditions>>();
+
+/** The requests of one node share a survey that is under way. */
+export function surveyShards(fleet: string, shards: readonly FlowAgent[], probe: ShardProbe): Promise<Conditions> {
+  const survey = running.get(probe) ?? readConditions(fleet, shards, probe).finally(() => running.delete(probe));
+  running.set(probe, survey);
+  return survey;
+}
+
+/** The same for all partitions of a node. */
+export function recentAwards(node: object): RecentAwards {
+  if (!awarded.has(node)) awarded.set(node, new Map());
+  return awarded.get(node)!;
+}
+
+/** An award takes a few commits to reach its shard's queue. Without this, a whole burst would go to one shard. */
+export function withAwards(conditions: Conditions, awards: RecentAwards, now: number): Conditions {
+  const counts = new Map<string, number>();
+  for (const [request, { shard, at }] of awards)
+    if (at < now - RECENT_MS) awards.delete(request);
+    else counts.set(shard, (counts.get(shard) ?? 0) + 1);
+  return new Map([...conditions].map(([name, one]) => [name, { ...one, open: Math.max(one.open, counts.get(name) ?? 0) }]));
+}
+
+async function readConditions(fleet: string, shards: readonly FlowAgent[], probe: ShardProbe): Promise<Conditions> {
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(), ANSWER_MS).unref();
+  const asked = Array.from({ length: probe.layout?.count ?? 1 }, (_, number) =>
+    probe.status(number, late.signal).catch(() => null),
+  );
+  const parts = await Promise.all(asked);
+  clearTimeout(timer);
+  const { agents } = mergeStatus(parts.filter((part) => part !== null));
+  const register = probe.home === undefined ? undefined : new HaltRegister({ path: join(probe.home, 'halt.db') });
+  try {
+    const halts = register?.read();
+    const conditionOf = ({ name, scopes }: FlowAgent): Condition => {
+      const {
+        waiting = 0,
+        running: busy = 0,
+        done = 0,
+        given_up: dead = 0,
+        budget,
+        breaker,
+      } = agents.find((one) => one.name === name) ?? {};
+      const halt = halts?.inForce(withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes]))[0];
+      let pause = halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
+      if (budget?.exhausted === true) pause ??= 'its budget is exhausted';
+      if (probe.layout?.placed.get(name)?.some((number) => parts[number] === null) === true) pause ??= 'its node does not answer';
+      return { open: waiting + busy, failureRate: dead / (done + dead + 2), isBreakerOpen: breaker !== undefined, pause };
+    };
+    return new Map(shards.map((plan) => [plan.name, conditionOf(plan)]));
+  } finally {
+    register?.close();
+  }
+}

@@ -1,0 +1,43 @@
+/** The options of a shard in a fleet, and the agent that it becomes. */
+import type { fleet } from '../../../core/contracts/index.ts';
+import type { Contract, DataOf } from '../../../core/protocol/index.ts';
+import type { Agent, AgentOptions, FeatureFlag } from '../../flow/index.ts';
+import type { ShardSupport } from '../types.ts';
+
+export type Contracts = readonly Contract[];
+export type Goals = Readonly<Record<string, FeatureFlag>>;
+
+/** The second argument of a shard's `bid`. */
+export interface BidContext<G extends Goals = Goals> {
+  /** The current values of the shard's `goals`. */
+  readonly goals: { readonly [K in keyof G]: G[K]['default'] };
+  /** The type of the request's contract. */
+  readonly type: string;
+}
+
+/** The options of `shard`: those of `agent`, and what decides which requests it gets. */
+export interface FleetShardOptions<
+  I extends Contracts = Contracts,
+  M = unknown,
+  O extends Contracts = Contracts,
+  F extends Contracts = Contracts,
+  G extends Goals = Goals,
+> extends AgentOptions<I, M, O, F> {
+  /** The contracts for which it bids. Other shards may offer the same. */
+  readonly offers: F;
+  /** `geographic` runs in `scope.region`, `swat` works only on open incidents, and `replica` is a standby. Default: `domain`. */
+  readonly kind?: fleet.ShardKind;
+  /** Compared with the request's fields of the same names: an equal one ranks the shard higher, and a different one excludes it. */
+  readonly scope?: fleet.Scope;
+  /** The most that one message may cost, in US dollars. A higher bid is refused, and a step that does not fit fails. Default: no limit. */
+  readonly maxCostUsd?: number;
+  /** The strategic goals that `bid` reads, each from `defineFlag()`. They become flags of the fleet. */
+  readonly goals?: G;
+  /** Estimates the cost in US dollars, or declines with null. It may run on any node, and must have no effects. Default: 0. */
+  readonly bid?: (request: DataOf<F[number]>, context: BidContext<G>) => number | null;
+}
+
+export interface ShardAgent extends Agent {
+  readonly shard: ShardSupport;
+  readonly terms: Required<Pick<FleetShardOptions, 'kind' | 'scope' | 'goals' | 'bid'>>;
+}

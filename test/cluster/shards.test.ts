@@ -1,0 +1,98 @@
+import { describe, expect, it } from 'vitest';
+import { connectFleet } from '../../src/index.ts';
+import { IncidentStatus } from '../../src/shards.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+
+const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { shard } from 'skein/shards';
+
+const text = Type.Optional(Type.String());
+const request = Type.Object({ region: text, incident: text, mode: text, user: text });
+export const [Fix, Ticket, Price] = ['fix', 'ticket', 'price'].map((name) => defineContract(name, request, { user: 'user' }));
+
+export const ops = (node) => {
+  const fix = async ({ mode, user }, ctx) => {
+    const began = await ctx.step('begin', () => (ctx.spend({ usd: 1 }), node));
+    if (mode === 'fail' && ctx.runtime.name === 'eu') throw new Error('down');
+    if (mode === 'hang' && node === 'doomed') await ctx.step('hang', () => new Promise(() => console.log('hanging')));
+    if (mode === 'price') return ctx.call(Price, {});
+    if (mode === 'recall') return (await ctx.recall('pool')).map((one) => one.text);
+    if (user !== undefined) ctx.learn('the pool was full');
+    return [ctx.runtime.name, began, node].join(' ');
+  };
+  const options = { offers: [Fix], timeoutMs: Infinity, maxAttempts: 3 };
+  const agents = [
+    shard('eu', { ...options, kind: 'geographic', scope: { region: 'eu' } }, fix),
+    shard('swat', { ...options, kind: 'swat' }, fix),
+    shard('standby', { ...options, kind: 'replica', bid: ({ mode }) => (mode === 'hang' || mode === 'eu' ? null : 0) }, fix),
+  ];
+  return fleet({ name: 'ops', agents, budget: { usd: 1000 } });
+};
+export const desk = fleet({
+  name: 'desk',
+  agents: [agent('ticket', { offers: [Ticket] }, (data, ctx) => ctx.call(Fix, data)), agent('price', { offers: [Price] }, () => 42)],
+});
+export default ops('doomed');
+`;
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_000 }, () => {
+  const servers = useCluster();
+
+  it('follow regions, halts and incidents across nodes, share a memory, and call other fleets', async () => {
+    const cluster = await servers.create({ leaseMs: 60_000, partitions: 3 });
+    const { ops, desk, Fix, Ticket } = await import(cluster.write('fleet.mjs', SOURCE));
+    const skein = async (...args) => {
+      const { code, stdout, stderr } = await cluster.skein([...args, '--store', cluster.store]);
+      expect(stdout, `${code} ${stderr}`).not.toBe('');
+      return stdout;
+    };
+    const us = await cluster.open(ops('us'), { labels: { region: 'us' } });
+    expect(await us.call(Fix, { region: 'eu' })).toBe('standby us us');
+    const eu = await cluster.open(ops('paris'), { labels: { region: 'eu' } });
+    await cluster.balanced(2);
+    expect(await us.call(Fix, { region: 'eu', mode: 'eu', user: 'ada' })).toBe('eu paris paris');
+    expect(await us.call(Fix, { region: 'eu', mode: 'fail' })).toMatch(/^standby/);
+    await us.settled();
+    expect(await us.deadLetters()).toEqual([]);
+
+    const recall = () => us.call(Fix, { region: 'us', mode: 'recall', user: 'ada' });
+    expect(await recall()).toEqual(['the pool was full']);
+    await us.forgetUser('ada');
+    expect(await recall()).toEqual([]);
+
+    for (const [status, winner] of [
+      ['open', /^swat/],
+      ['resolved', /^standby/],
+    ]) {
+      await eu.call(IncidentStatus, { incident: '7', status });
+      expect(await us.call(Fix, { region: 'us', incident: '7' })).toMatch(winner);
+    }
+
+    await skein('halt', 'agent/eu', '--reason', 'drill');
+    const { id } = await us.send(Fix, { mode: 'eu' });
+    expect((await until(async () => (await us.describe(id)).status)).paused.eu).toMatch(/^agent\/eu is/);
+    expect(await us.call(Fix, { region: 'eu' })).toMatch(/^standby/);
+    await skein('resume', 'halt/1', '--yes');
+    expect(await us.result(id)).toBe('eu paris paris');
+    const explained = await skein('explain', id);
+    console.log(explained);
+    expect(explained).toMatch(/award to eu[^]*it declined/);
+
+    const other = await cluster.open(desk, { partitions: 1 });
+    expect(await other.call(Ticket, { mode: 'price' })).toBe(42);
+  });
+
+  it('finish a request after their node is killed, without repeating a step', async () => {
+    const cluster = await servers.create({ partitions: 2 });
+    const file = cluster.write('fleet.mjs', SOURCE);
+    const { ops, Fix } = await import(file);
+    const doomed = await cluster.up(file, { args: ['--label', 'region=eu'] });
+    const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
+    const { id } = await client.send(Fix, { mode: 'hang' });
+    await until(() => doomed.output.includes('hanging'));
+    await doomed.kill('SIGKILL');
+    const heir = await cluster.open(ops('heir'), { labels: { region: 'eu' } });
+    expect(await heir.result(id)).toBe('eu doomed heir');
+    expect((await heir.status()).budget.used.usd).toBeGreaterThanOrEqual(1);
+  });
+});

@@ -1,0 +1,251 @@
+/** Shards as agents of an embedded fleet. */
+import { describe, expect, it, afterEach } from 'vitest';
+import { z } from 'zod';
+import {
+  agent,
+  defineContract,
+  defineFlag,
+  fleet,
+  NonRetryableError,
+  offer,
+  openFlow,
+  simulateFleet,
+  Type,
+} from '../../../src/index.ts';
+import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../src/shards.ts';
+import { until, useShards } from './fixture.ts';
+
+const text = Type.Optional(Type.String());
+const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), { orderingKey: 'service' });
+const Alert = defineContract('alert', Type.Object({}));
+const named = (name, options = {}, handler = (_request, _ctx): unknown => name) =>
+  shard(name, { offers: [Fix], ...options }, handler);
+const fixture = useShards();
+const opened = [];
+const open = async (agents, options = {}) => {
+  opened.push(await fleet({ name: 'ops', agents, ...options }).open({ home: fixture.home }));
+  return opened.at(-1);
+};
+
+describe('shards in a fleet', () => {
+  afterEach(() => Promise.all(opened.splice(0).map((app) => app.close())));
+
+  it('rank by scope, then by bid, which follows the goals, and only the winner runs', async () => {
+    const Priority = defineFlag('priority', { default: 'cost', values: ['cost', 'speed'] });
+    const app = await open([
+      named('data', { scope: { domain: 'data' }, bid: () => 9 }),
+      named('fast', { bid: () => 2 }),
+      named('cheap', { goals: { priority: Priority }, bid: (_, { goals }) => (goals.priority === 'cost' ? 1 : null) }),
+      named('standby', { kind: 'replica' }),
+    ]);
+    expect([await app.call(Fix, { domain: 'data' }), await app.call(Fix, { domain: 'web' })]).toEqual(['data', 'cheap']);
+    await app.setFlag(Priority, 'speed');
+    expect(await app.call(Fix, {})).toBe('fast');
+    expect((await app.status()).agents.map(({ done }) => done)).toEqual([1, 1, 1, 0]);
+  });
+
+  it('overflow to a replica, but work on one ordering key one at a time', async () => {
+    const [started, release] = [Promise.withResolvers(), Promise.withResolvers()];
+    const app = await open([
+      named('main', { concurrency: 1 }, () => (started.resolve(0), release.promise)),
+      named('standby', { kind: 'replica' }),
+    ]);
+    const same = [app.call(Fix, { service: 'a' }), app.call(Fix, { service: 'a' })];
+    await started.promise;
+    expect(await app.call(Fix, { service: 'b' })).toBe('standby');
+    release.resolve('main');
+    expect(await Promise.all(same)).toEqual(['main', 'main']);
+  });
+
+  it('spread a burst', async () => {
+    const app = await open([
+      named('a', { concurrency: 1 }),
+      named('b', { kind: 'replica', concurrency: 1 }),
+      agent('triage', { offers: [Alert] }, (_, ctx) =>
+        ctx.callAll(
+          Fix,
+          Array.from({ length: 10 }, () => ({})),
+        ),
+      ),
+    ]);
+    expect(new Set(await app.call(Alert, {}))).toEqual(new Set(['a', 'b']));
+  });
+
+  it('retire a SWAT shard with its incident, which outlives a restart', async () => {
+    const agents = [named('swat', { kind: 'swat' }), named('data', { scope: { domain: 'data' } })];
+    let app = await open(agents);
+    const ask = (incident) => app.call(Fix, { domain: 'data', incident });
+    await app.call(IncidentStatus, { incident: '7', status: 'open' });
+    await app.close();
+    app = await open(agents);
+    expect([await ask('7'), await ask('8')]).toEqual(['swat', 'data']);
+    await app.call(IncidentStatus, { incident: '7', status: 'resolved' });
+    expect(await ask('7')).toBe('data');
+  });
+
+  it('say why none takes a request, and negotiate again when it is retried', async () => {
+    const app = await open([
+      named('swat', { kind: 'swat' }),
+      named('data', { scope: { domain: 'data' } }),
+      named('dear', { maxCostUsd: 1, bid: () => 2 }),
+      named('odd', { bid: () => Promise.reject(new Error('late')) }),
+    ]);
+    const { id } = await app.send(Fix, { domain: 'web', incident: '7' });
+    await expect(app.result(id)).rejects.toThrow(/no open incident.*domain=data.*exceeds its maxCostUsd.*synchronously/);
+    await app.call(IncidentStatus, { incident: '7', status: 'open' });
+    await app.retry((await app.deadLetters())[0].key);
+    await app.settled();
+    expect(await app.result(id)).toBe('swat');
+  });
+
+  it.each([[{}], [{ maxAttempts: 1 }]])(
+    'pass on a failed request under the same keys, and leave no dead letter (step: %j)',
+    async (options) => {
+      const keys = [];
+      const work = (_, ctx) =>
+        ctx.step(
+          'restart',
+          ({ idempotencyKey }) => {
+            if (keys.push(idempotencyKey) === 1) throw new Error('down');
+            return ctx.runtime.name;
+          },
+          options,
+        );
+      const app = await open([named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica' }, work)]);
+      expect([await app.call(Fix, {}), await app.call(Fix, {})]).toEqual(['standby', 'main']);
+      expect(keys.map((key) => key === keys[0])).toEqual([true, true, false]);
+      expect(await app.deadLetters()).toEqual([]);
+    },
+  );
+
+  it.each([
+    [{}, NonRetryableError],
+    [{ atMostOnce: true }, Error],
+  ])('pass on no final failure (%j)', async (options, Thrown) => {
+    const app = await open([
+      named('main', options, () => Promise.reject(new Thrown('no'))),
+      named('standby', { kind: 'replica' }),
+    ]);
+    await expect(app.call(Fix, {})).rejects.toThrow('main failed');
+  });
+
+  it('start no step beyond maxCostUsd, counting earlier runs and retries', async () => {
+    let paid = 0;
+    const app = await open([
+      named('main', { maxCostUsd: 1 }, async (_, ctx) => {
+        for (;;) {
+          await ctx.step('ask', () => ((paid += 1), ctx.spend({ usd: 0.4 })), { reserve: { usd: 0.4 } });
+          await ctx.sleep(1);
+        }
+      }),
+      named('standby', { kind: 'replica' }),
+    ]);
+    await expect(app.call(Fix, {})).rejects.toThrow('maxCostUsd of main, $1: $0.8 is spent');
+    await app.retry((await app.deadLetters()).at(-1).key);
+    await app.settled();
+    expect(paid).toBe(2);
+  });
+
+  it('count parallel reservations against maxCostUsd', async () => {
+    const refused = Promise.withResolvers();
+    const app = await open([
+      named('main', { maxCostUsd: 1 }, (_, ctx) =>
+        Promise.all([
+          ctx.step('a', () => refused.promise, { reserve: { usd: 0.6 } }),
+          ctx
+            .step('b', () => 'ran', { reserve: { usd: 0.6 } })
+            .catch(({ reason }) => reason)
+            .finally(() => refused.resolve('ran')),
+        ]),
+      ),
+    ]);
+    expect(await app.call(Fix, {})).toEqual(['ran', 'over-budget']);
+  });
+
+  it('skip an exhausted budget, show why a request waits, and give it to a shard that is deployed later', async () => {
+    const spender = (name, options) => named(name, { budget: { usd: 1 }, ...options }, (_, ctx) => (ctx.spend({ usd: 1 }), name));
+    const agents = [spender('main', {}), spender('standby', { kind: 'replica' })];
+    const app = await open(agents);
+    expect([await app.call(Fix, {}), await app.call(Fix, {})]).toEqual(['main', 'standby']);
+    const { id } = await app.send(Fix, {});
+    await until(async () => (await app.describe(id)).status);
+    expect((await app.describe(id)).status.paused.main).toBe('its budget is exhausted');
+    await app.close();
+    expect(await (await open([...agents, named('new')])).result(id)).toBe('new');
+  });
+
+  it('are under the policy for the agent that asked', async () => {
+    const policy = 'forbid (principal == Agent::"agent:ops/triage", action, resource == Resource::"agent:ops/main");';
+    const app = await open(
+      [named('main'), named('standby', { kind: 'replica' }), agent('triage', { offers: [Alert] }, (_, ctx) => ctx.call(Fix, {}))],
+      { policy },
+    );
+    expect(await app.call(Fix, {})).toBe('main');
+    await expect(app.call(Alert, {})).rejects.toThrow(/main failed.*polic/);
+  });
+
+  it('get the signals and the cancellation of their request, and replay', async () => {
+    const events = [];
+    const agents = [
+      named('main', {}, async (_, ctx) => {
+        ctx.onAbort('undo', () => events.push('undone'));
+        await ctx.step('do', () => events.push('done'));
+        return [await ctx.waitForSignal('go'), ctx.uuid()];
+      }),
+    ];
+    const app = await open(agents);
+    const [first, second] = [await app.send(Fix, {}), await app.send(Fix, {})];
+    await until(() => events.length === 2);
+    await app.signal(first.id, 'go', 5);
+    await app.cancel(second.id);
+    await app.settled();
+    expect([(await app.result(first.id))[0], events]).toEqual([5, ['done', 'done', 'undone']]);
+    await app.close();
+    expect(await fleet({ name: 'ops', agents }).replay({ home: fixture.home })).toMatchObject({ messages: 1, differing: 0 });
+  });
+
+  it('run the definitions of openShard, also with large values', async () => {
+    const Echo = defineContract('echo', z.object({ text: z.string() }), { result: z.number() });
+    const app = await open(
+      [
+        { name: 'echo', offers: [offer(Echo, (request) => request.text.length)] },
+        {
+          name: 'app',
+          work: {
+            self_healing: async (work) => (await work.shard.need(Echo, work.input)).result,
+            look: (work) => work.shard.health(),
+          },
+        },
+      ].map(shardFromDefinition),
+    );
+    expect(await app.call(capabilityContract('self_healing'), { text: 'a'.repeat(300_000) })).toBe(300_000);
+    await expect(app.call(capabilityContract('look'), null)).rejects.toThrow('shard.health works only with openShard()');
+  });
+
+  it('award a request once under simulated crashes', async () => {
+    const Done = defineContract('done', Type.String());
+    const work = (_, ctx) => ctx.emit(Done, ctx.runtime.name);
+    const agents = [
+      named('swat', { kind: 'swat', maxAttempts: 1 }, () => Promise.reject(new Error('down'))),
+      ...['a', 'b'].map((name) => named(name, { outputs: [Done] }, work)),
+    ];
+    await simulateFleet(fleet({ name: 'ops', agents }), { seeds: 10 }, async (app) => {
+      await app.call(IncidentStatus, { incident: '7', status: 'open' });
+      await Promise.all([app.call(Fix, { incident: '7' }), app.call(Fix, {})]);
+      await app.settled();
+      expect([(await app.status()).agents[0].given_up, (await app.outputs()).length, await app.deadLetters()]).toEqual([
+        1,
+        2,
+        [],
+      ]);
+    });
+  });
+
+  it('refuse what cannot work', async () => {
+    expect(() => named('a', { kind: 'geographic' })).toThrow('needs a region');
+    expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
+    expect(() => shardFromDefinition({ name: 'a', work: { a() {} }, requires: { a: { trust: 2 } } })).toThrow('"requires"');
+    await expect(open([named('a'), agent('b', { offers: [Fix] }, () => {})])).rejects.toThrow('with shard()');
+    await expect(openFlow({ home: fixture.home, name: 'f', agents: [named('a')] })).rejects.toThrow('needs fleet()');
+  });
+});
