@@ -2,4 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { apiPage } from './api/page.ts';
 
-writeFileSync('docs/reference/api.md', apiPage('src/index.ts', 'src/deprecated.ts', 'src/features/decide/core/index.ts'));
+writeFileSync(
+  'docs/reference/api.md',
+  apiPage('src/index.ts', 'src/deprecated.ts', 'src/shards.ts', 'src/features/decide/core/index.ts'),
+);

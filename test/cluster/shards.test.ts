@@ -75,7 +75,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     await skein('resume', 'halt/1', '--yes');
     expect(await us.result(id)).toBe('eu paris paris');
     const explained = await skein('explain', id);
-    console.log(explained);
     expect(explained).toMatch(/award to eu[^]*it declined/);
 
     const other = await cluster.open(desk, { partitions: 1 });

@@ -18,6 +18,13 @@ it.each([
   expect(stdout).toBe(expected);
 });
 
+it('the quick start for shards in a fleet prints what its guide shows', async ({ annotate }) => {
+  await annotate('runs a fleet in a new process');
+  const guide = blocksOf('docs/guides/fleet-shards.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'ops.ts' }));
+  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Quick start', language: 'text' }).text);
+});
+
 it('the starter runs outside git, responds to an incident, and survives the kill of a shard with a standby', async ({
   annotate,
 }) => {

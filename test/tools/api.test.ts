@@ -9,7 +9,12 @@ const inRepository = (path) => join(import.meta.dirname, '../..', path);
 
 it('the API reference is up to date (npm run generate)', () => {
   expect(readFileSync(inRepository('docs/reference/api.md'), 'utf8')).toBe(
-    apiPage(inRepository('src/index.ts'), inRepository('src/deprecated.ts'), inRepository('src/features/decide/core/index.ts')),
+    apiPage(
+      inRepository('src/index.ts'),
+      inRepository('src/deprecated.ts'),
+      inRepository('src/shards.ts'),
+      inRepository('src/features/decide/core/index.ts'),
+    ),
   );
 });
 

@@ -13,7 +13,7 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
 
-An entry point loads only what its capability needs. Each one but the adapters also exports the [errors](#errors), and of those all but the client export the [contracts](#contracts).
+An entry point loads only what its capability needs. Each one but \`skein/shards\` and the adapters also exports the [errors](#errors), and of those all but the client export the [contracts](#contracts).
 
 | Entry point | Exports |
 |---|---|
@@ -23,9 +23,10 @@ An entry point loads only what its capability needs. Each one but the adapters a
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |
 | \`skein/runs\` | [Runs](#runs) and [goals](#goals) |
-| \`skein\` | Everything on this page except the decision blocks and the adapters |
+| \`skein\` | Everything on this page except a fleet's shards, the decision blocks and the adapters |
 | \`skein/ai-sdk\` | The adapter for the [AI SDK](#ai-sdk), and [chats](#models-and-chats) |
 | \`skein/openai-agents\` | The adapter for the [OpenAI Agents SDK](#openai-agents-sdk), and [chats](#models-and-chats) |
+| \`skein/shards\` | Only [shards in a fleet](#shards-in-a-fleet) |
 | \`skein/decide\` | [Decision blocks](#decision-blocks) |
 
 The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;

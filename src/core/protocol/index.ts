@@ -213,3 +213,4 @@ export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
 export { described } from './described.ts';
 export { userKey, userHash, looksShortened, SHORTENED_ID } from './user-key.ts';
+export { fieldsOf } from './json-schema.ts';

@@ -99,7 +99,7 @@ export { type FlowClient, inputsOf, type Input, acceptInput, acceptRetryOptions,
 export { warnOfConflict } from './key-conflict.ts';
 export { type FlowHalt, haltOf } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
-export { aName } from './operations.ts';
+export { type AddressedContract, aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './actions.ts';
 export {

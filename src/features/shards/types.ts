@@ -70,7 +70,7 @@ export interface ShardOptions {
   readonly name: string;
   /** The name of the group of shards; several can share a state directory. Default: `fleet`. */
   readonly fleet?: string;
-  /** A label shown by `status`; it does not affect behaviour. Default: `domain`. */
+  /** A label shown by `status`; it affects behaviour only in a fleet. Default: `domain`. */
   readonly kind?: fleet.ShardKind;
   /** Labels of your own, such as `{ region: 'eu' }`. Requests can prefer them. */
   readonly scope?: fleet.Scope;

@@ -65,7 +65,7 @@ export class FleetCalls {
       if (fleet !== undefined) return fleet;
     }
     throw new NonRetryableError(
-      `the call of ${type} failed: no fleet in this database offers it; a fleet in a cluster cannot call shards or embedded fleets`,
+      `the call of ${type} failed: no fleet in this database offers it; a fleet in a cluster cannot call shards or embedded fleets of a state directory`,
     );
   }
 

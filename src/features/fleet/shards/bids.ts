@@ -26,7 +26,7 @@ export interface Round {
 /** The field of a request as a label, if it has one. */
 export function labelOf(data: Json, name: string): string | undefined {
   const value = getField(data, name);
-  return value === undefined || typeof value === 'object' ? undefined : String(value);
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
 }
 
 export function collectBids(shards: readonly ShardAgent[], tender: Tender, conditions: Conditions): Round {

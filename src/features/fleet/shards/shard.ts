@@ -1,8 +1,7 @@
 /** Defines a shard as an agent of a fleet. */
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
-import { aContract } from '../../../core/protocol/index.ts';
-import { fieldsOf } from '../../../core/protocol/json-schema.ts';
+import { aContract, fieldsOf } from '../../../core/protocol/index.ts';
 import { aFlag } from '../../flow/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
@@ -32,7 +31,7 @@ export function shard<
   const I extends Contracts = readonly [],
   M = null,
   const O extends Contracts = readonly [],
-  G extends Goals = Record<never, never>,
+  G extends Goals = Goals,
 >(
   name: string,
   options: FleetShardOptions<I, M, O, F, G>,

@@ -83,6 +83,8 @@ export class ItemRecord {
   spends: number | undefined = undefined;
   /** What its runs have spent, for the ledger. */
   usage: { readonly tokens: number; readonly usd: number } | undefined = undefined;
+  /** What counts against `maxCostUsd`. Unlike `usage`, it outlasts a dead letter. */
+  declare spentUsd?: number;
   /** The id under which its result is stored. */
   resultId: Id | undefined = undefined;
   caller: Caller | undefined = undefined;

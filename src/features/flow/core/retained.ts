@@ -24,6 +24,7 @@ const PROGRESS = [
   'compensating',
   'view',
   'priority',
+  'spentUsd',
 ] as const;
 
 export interface Retained {

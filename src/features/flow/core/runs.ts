@@ -355,7 +355,7 @@ export class Runs {
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#work.lineOf(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
-    const [spent, wanted] = [item.record.usage?.usd ?? 0, report.reserve?.usd ?? 0];
+    const [spent, wanted] = [item.record.spentUsd ?? 0, report.reserve?.usd ?? 0];
     if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
     const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
     this.#release(item, report.at, out);
@@ -425,6 +425,8 @@ export class Runs {
     if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
     this.#work.keyLimits.spend(item, spend, now, out);
+    if (this.#work.lineOf(item).agent.maxCostUsd !== undefined)
+      item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
     item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
     this.#work.items.save(item);

@@ -12,7 +12,7 @@
  * restart begins anew: it is never shorter for that.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import { type Id, type Json, type Millis } from '../../../core/kernel/index.ts';
+import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
 import { acquireLease, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../core/structures/index.ts';
 import { traceOf } from './duties.ts';

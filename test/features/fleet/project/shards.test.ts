@@ -11,9 +11,9 @@ import {
   openFlow,
   simulateFleet,
   Type,
-} from '../../../src/index.ts';
-import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../src/shards.ts';
-import { until, useShards } from './fixture.ts';
+} from '../../../../src/index.ts';
+import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/shards.ts';
+import { until, useShards } from '../../shards/fixture.ts';
 
 const text = Type.Optional(Type.String());
 const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), { orderingKey: 'service' });
@@ -239,6 +239,13 @@ describe('shards in a fleet', () => {
         [],
       ]);
     });
+  });
+
+  it('continue the trace of a request, and all answer a gather', async () => {
+    const app = await open(['a', 'b'].map((name) => named(name, {}, (_, ctx) => ctx.message.traceparent ?? name)));
+    const trace = 'ab'.repeat(16);
+    expect(await app.call(Fix, {}, { traceparent: `00-${trace}-${'cd'.repeat(8)}-01` })).toContain(trace);
+    expect((await app.mesh.gather(Fix, {}, { quorum: 1, timeoutMs: 60_000 })).answers).toHaveLength(2);
   });
 
   it('refuse what cannot work', async () => {
