@@ -137,12 +137,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
     }
   });
 
-  it('abort if the root is killed before the decision', async () => {
-    const { result } = await operate(({ root, caller }) => {
+  it('finish under the new root if it is killed before the decision', async () => {
+    const { result, firstRoot } = await operate(({ root }) => {
       const strike = once(() => kill(root));
-      return { prepare: (node) => node === caller && strike(), hasHit: ({ counts }) => counts.invited === 9 };
+      const hasHit = ({ counts }) => counts.invited === 9 && counts.committed === 6;
+      // No joined member prepares before the kill, so the first root cannot have a quorum.
+      return { quorum: 0.6, prepare: strike, hasHit };
     });
-    expect(result).toMatchObject({ decision: 'abort', reason: expect.stringContaining('root changed') });
+    expect(result).toMatchObject({ decision: 'commit', unreachable: [firstRoot] });
   });
 
   it('commit without a root if it is killed between the decision and T', async () => {

@@ -17,8 +17,8 @@ const WAITS = {
   consecutiveMax: null,
 } as const;
 /** More than 5 of a cluster of 30, more than 50 of a sector of 300, and as shares for any other size. */
-const CLUSTER: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
-const SECTOR: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
+export const CLUSTER: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
+export const SECTOR: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
 
 /** The breaker of the mesh is open while more than a tenth of its sectors are isolated; one alone is no reason, however few there are. */
 export function isMeshOpen(openSectors: number, sectors: number): boolean {
@@ -95,7 +95,7 @@ export class Breakers {
 }
 
 /** True: it was closed, and is not any more. */
-function opens(breaker: CircuitBreaker | null, done: number, failed: number, now: number): boolean {
+export function opens(breaker: CircuitBreaker | null, done: number, failed: number, now: number): boolean {
   if (breaker === null) return false;
   const wasClosed = breaker.state(now) === 'closed';
   for (let i = 0; i < done + failed; i++) {

@@ -226,13 +226,37 @@ describe('an operation', () => {
 });
 
 describe('after a failure', () => {
-  it('a new root aborts what was undecided', () => {
+  it.each([
+    ['an automatic T', undefined, 3],
+    ['a fixed T', 30_000, 3],
+    ['no plan sent yet', 30_000, 0],
+  ])('a new root with another clock finishes an undecided operation with %s', (_, aheadMs, preparing) => {
     const { world } = mesh();
-    const id = world.ask('a');
-    world.run(60_000, () => world.callsOf(id, 'prepare').length === 3);
-    world.root.isAlive = false;
+    const old = world.root;
+    const at = aheadMs && old.clock() + aheadMs;
+    const id = world.ask('a', { quorum: 1, at });
+    untilStored(world, id, 'begin');
+    if (preparing > 0) world.run(60_000, () => world.callsOf(id, 'prepare').length === preparing);
+    old.isAlive = false;
+    expect(world.records.get(id).decision).toBeUndefined();
     world.startRoot(-50_000);
-    expect(world.resultOf(id)).toMatchObject({ reason: 'the root changed before the decision', counts: { aborted: 3 } });
+    const result = world.resultOf(id);
+    expect(result).toMatchObject({ at: at ?? expect.any(Number), counts: { committed: 3, inWindow: 3 } });
+    for (const commit of world.callsOf(id, 'commit')) expect(old.clockAt(commit.at) - result.at).toBeCloseTo(0, 1);
+    expect(violationsIn(world, new Map([[id, 1]]))).toEqual([]);
+  });
+
+  it.each([
+    ['the caller cancelled it', (world, id) => world.nodes.get('b').input({ type: 'cancel', id })],
+    ['the root changed before the decision', (world, id) => delete world.records.get(id).begin.terms], // an earlier release's record
+  ])('a new root aborts with the reason: %s', (reason, meanwhile) => {
+    const { world } = mesh();
+    const id = world.ask('b', { members: ['sector/a'] });
+    world.run(60_000, () => world.callsOf(id, 'prepare').length === 2);
+    world.root.isAlive = false;
+    meanwhile(world, id);
+    world.startRoot(-50_000);
+    expect(world.resultOf(id)).toMatchObject({ reason, counts: { aborted: 2 } });
   });
 
   it('a new root with another clock delivers a stored decision that nobody heard, for the original T', () => {

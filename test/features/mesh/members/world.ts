@@ -19,6 +19,7 @@ export class World {
   nodes = new Map();
   root;
   framesAtRoot = 0;
+  bytesToRoot = 0;
   loss = 0;
   duplication = 0;
   storeFailures = 0;
@@ -81,6 +82,7 @@ export class World {
       } else if (effect.type !== 'send-root') this.told.push({ ...effect, node: name, at: this.now });
       else if (!node.isCutOff) {
         this.framesAtRoot += 1;
+        this.bytesToRoot += JSON.stringify(effect.frame).length;
         this.#carry(delayMs, effect.frame, (frame) => this.root?.input({ type: 'frame', node: name, frame }));
       }
     });
@@ -149,7 +151,7 @@ export class World {
     if (does[type] === 'hang') return;
     if (does[type] === 'throw') {
       log('threw');
-      return answer(1, { type: 'threw', reason: does.message ?? 'broken', calledAt });
+      return answer(1, { type: 'threw', reason: does.message ?? 'broken', calledAt, conflict: does.conflict });
     }
     if (type !== 'prepare') return answer(1, { type: type === 'commit' ? 'committed' : 'aborted', calledAt });
     const ms = typeof takesMs === 'function' ? takesMs() : takesMs;

@@ -2,7 +2,7 @@
 import { QUORUM, trinaryQuorum } from '../quorum.ts';
 import { driftMs } from './link.ts';
 import { type Plan, TIMEOUT_MS } from './messages.ts';
-import type { ActRequest, DecisionRecord } from './types.ts';
+import type { BeginRecord, DecisionRecord } from './types.ts';
 
 const MARGIN_MS = 100;
 /** A distant T is decided no earlier than this, because clocks drift and members leave in the meantime. */
@@ -12,6 +12,8 @@ const EXPIRY_GRACE_MS = 5_000;
 /** The least time that members beyond the quorum are given, with and without a prediction. */
 const STRAGGLER_MS = 250;
 const COLD_STRAGGLER_MS = 1_000;
+
+type Terms = NonNullable<BeginRecord['terms']>;
 
 export interface Forecast {
   /** From now until the last predicted vote is at the root. */
@@ -31,6 +33,7 @@ export class Ballot {
   /** When `verdict` may change without a new vote. */
   wakeAt: number = Infinity;
   readonly #quorum: number;
+  readonly #approval: string;
   readonly #marginMs: number;
   readonly #forecast: Forecast;
   readonly #openedAt: number;
@@ -39,9 +42,10 @@ export class Ballot {
   #metAt: number | undefined;
 
   /** `reachMs`: what a decision needs to be stored and to reach the slowest host. */
-  constructor(run: string, request: ActRequest, askedAt: number, forecast: Forecast, reachMs: number, now: number) {
-    const { at = null, payload, timeoutMs, marginMs = MARGIN_MS } = request;
-    this.#quorum = request.quorum ?? QUORUM.readyMin;
+  constructor(run: string, terms: Terms, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
+    const { at = null, askedAt, timeoutMs, marginMs = MARGIN_MS } = terms;
+    this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
+    this.#quorum = terms.quorum ?? QUORUM.readyMin;
     this.#marginMs = marginMs;
     this.#forecast = forecast;
     this.#openedAt = now;
@@ -74,7 +78,7 @@ export class Ballot {
       }
       const decideFrom = decideBy - this.#marginMs - DECIDE_AHEAD_MS;
       this.wakeAt = now < decideFrom ? decideFrom : decideBy;
-      return isMet && now >= decideFrom ? { decision: 'commit', at, reason: tally, timedOut: false } : null;
+      return isMet && now >= decideFrom ? { decision: 'commit', at, reason: tally + this.#approval, timedOut: false } : null;
     }
     this.wakeAt = this.#timeoutAt;
     if (!isMet) return now >= this.#timeoutAt ? abort(`${tally} within the time limit, and ${needed}`, true) : null;
@@ -83,7 +87,7 @@ export class Ballot {
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.#openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
     this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
     if (pending > 0 && now < this.wakeAt) return null;
-    return { decision: 'commit', at: Math.ceil(now + reachMs + this.#marginMs), reason: tally, timedOut: false };
+    return { decision: 'commit', at: Math.ceil(now + reachMs + this.#marginMs), reason: tally + this.#approval, timedOut: false };
   }
 
   #isQuorum(ready: number, invited: number): boolean {

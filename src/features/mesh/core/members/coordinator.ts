@@ -3,16 +3,20 @@
  * to the root. A root of its own conducts the operations that are limited to this sector.
  */
 import { classOfImpedance } from '../classes.ts';
+import { electLead } from './clusters.ts';
 import { Downlinks, earliest, Uplink } from './connections.ts';
 import { chunks } from './link.ts';
 import type { CoordinatorEffect, CoordinatorInput, CoordinatorOptions, Machine } from './machines.ts';
-import type { RootToSector } from './messages.ts';
+import type { RootToSector, SectorSizes } from './messages.ts';
 import { Requests } from './requests.ts';
 import { Root } from './root.ts';
 import { isQuarantined, type Member, Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
-import type { MemberInfo, MemberSelection } from './types.ts';
+import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
 import { isFrame, isHostMessage } from './validate.ts';
+
+/** Members that join one by one cause at most one census in this time. The link's pings wake the coordinator to send it. */
+const CENSUS_MS = 1_000;
 
 interface RootConnection {
   readonly uplink: RootLink;
@@ -25,17 +29,21 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   readonly #runs = new Map<string, SectorRun>();
   readonly #remote: RootConnection | undefined;
   #local: (RootConnection & { readonly root: Root }) | undefined;
+  #sizes: SectorSizes = [];
+  /** The size that the present root has been told, and when. */
+  #census: { readonly members: number; readonly at: number } | undefined;
+  #isRetired = false;
   #effects: CoordinatorEffect[] = [];
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
     this.#sector = {
       node: options.node,
-      roster: new Roster(),
+      roster: new Roster(options.node),
       hosts: new Downlinks(options, {
         up: () => {},
-        down: (host) => {
-          this.#sector.roster.removeHost(host);
+        down: (host, now) => {
+          this.#sector.roster.removeHost(host, now);
           for (const run of this.#runs.values()) run.loseHost(host);
         },
         message: (host, message, now) => this.#hearHost(host, message, now),
@@ -65,6 +73,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return this.#remote?.uplink.receive(input.frame, now);
       case 'root-changed':
         return this.#remote?.uplink.reset(now);
+      case 'retire':
+        this.#isRetired = true;
+        return;
       case 'act':
         return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
       case 'cancel':
@@ -72,7 +83,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return this.#local?.requests.cancel(input.id);
       case 'survey':
         if (this.hasRootLink()) return this.#remote?.requests.survey(input);
-        return this.#sector.emit({ type: 'members', query: input.query, members: this.#survey(input, now) });
+        return this.#sector.emit(this.#survey(input, now));
       default:
         return this.#local?.root.handle(input, now);
     }
@@ -81,6 +92,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   poll(now: number): CoordinatorEffect[] {
     const { hosts, emit } = this.#sector;
     hosts.expire(now);
+    this.#sendCensus(now);
     do {
       for (const [id, run] of this.#runs) {
         run.poll(now);
@@ -100,16 +112,24 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return earliest([this.#sector.hosts, ...this.#runs.values(), ...parts.filter((part) => part !== undefined)]);
   }
 
+  #sendCensus(now: number): void {
+    const [members, last] = [this.#isRetired ? 0 : this.#sector.roster.size, this.#census];
+    if (!this.hasRootLink() || members === last?.members) return;
+    if (last !== undefined && members > 0 && last.members > 0 && now < last.at + CENSUS_MS) return;
+    this.#remote!.uplink.send({ type: 'census', members, known: last === undefined ? this.#sizes : [] });
+    this.#census = { members, at: now };
+  }
+
   #connect(): RootConnection {
     const uplink: RootLink = new Uplink(this.#options, {
       up: () => {
         for (const [run, { id, via }] of this.#runs) if (via === uplink) uplink.send({ type: 'unfinished', id, run });
         requests.resend();
+        this.#census = undefined;
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
-        for (const survey of requests.disconnect(now))
-          this.#sector.emit({ type: 'members', query: survey.query, members: this.#survey(survey, now) });
+        for (const survey of requests.disconnect(now)) this.#sector.emit(this.#survey(survey, now));
       },
       message: (message, now) => this.#hearRoot({ uplink, requests }, message, now),
     });
@@ -149,12 +169,21 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         if (run === undefined) return uplink.send({ type: 'forgotten', run: message.run });
         return message.type === 'plan' ? run.plan(message, now) : run.decide(uplink, message, now);
       }
+      case 'resume':
+        return uplink.send({
+          type: 'resumed',
+          run: message.run,
+          state: this.#runs.get(message.run)?.resume(uplink, now) ?? null,
+        });
+      case 'sizes':
+        this.#sizes = message.sizes;
+        return;
       case 'release':
         return void this.#runs.delete(message.run);
       case 'survey': {
-        const { query } = message;
-        for (const members of chunks(this.#survey(message, now))) uplink.send({ type: 'members', query, members, isLast: false });
-        return uplink.send({ type: 'members', query, members: [], isLast: true });
+        const { query, members: all, sectors } = this.#survey(message, now);
+        for (const members of chunks(all)) uplink.send({ type: 'members', query, members, isLast: false });
+        return uplink.send({ type: 'members', query, members: [], sectors, isLast: true });
       }
       default:
         return requests.hear(message);
@@ -169,7 +198,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       for (const spec of message.members) (roster.join(host, spec) ? members : taken).push(spec.name);
       hosts.send(host, { type: 'joined', members, taken });
     } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
-    else if (this.#runs.get(message.run)?.hear(host, message) === false)
+    else if (this.#runs.get(message.run)?.hear(host, message, now) === false)
       this.#dropHost(host, 'it reported something that it was not asked to do', now);
   }
 
@@ -178,11 +207,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector.emit({ type: 'drop-host', host, reason });
   }
 
-  #survey({ selection, heal }: { readonly selection: MemberSelection; readonly heal: boolean }, now: number): MemberInfo[] {
-    if (!heal) return this.members(selection, now);
-    const healed = this.#sector.roster.select(selection).filter(isQuarantined);
-    for (const member of healed) member.faults = 0;
-    return healed.map((member) => this.#describe(member, now));
+  #survey({ query, selection, heal, quarantine = false, health = false }: SurveyRequest, now: number): SurveyAnswer {
+    const { roster } = this.#sector;
+    const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
+    const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
+    const members = listed.map((member) => this.#describe(member, now));
+    return { type: 'members', query, members, sectors: health ? [roster.health(now)] : undefined };
   }
 
   #describe(member: Member, now: number): MemberInfo {
@@ -199,6 +229,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       actions: [...member.actions],
       labels: { ...member.labels },
       state: isQuarantined(member) ? 'quarantined' : 'active',
+      ...member.quarantine,
+      cluster: member.cluster.name,
+      role: electLead(member.cluster.members) === member ? 'lead' : 'member',
+      breaker: this.#sector.roster.clusters.breaker(member.cluster, now),
       delayMs,
       prepareMs,
       impedanceMs,

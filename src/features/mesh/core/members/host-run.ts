@@ -107,14 +107,14 @@ export class HostRun {
         this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', shorten(input.reason));
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
-      if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason), fault: 'threw' });
+      if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
       if (input.calledAt !== undefined) {
         result.lateMs = round(input.calledAt - this.#at!);
         result.clockBoundMs = round(this.#boundMs + 0.001);
       }
       this.#finish(member);
     } else if (phase === 'preparing' && input.type === 'threw') {
-      result.fault = 'threw';
+      Object.assign(result, failureKind(input));
       this.#withdraw(member, 'failed', shorten(input.reason));
     }
   }
@@ -207,6 +207,11 @@ export class HostRun {
     member.phase = 'done';
     this.#done += 1;
   }
+}
+
+/** A conflict says something about the action, so it is not the member's fault. */
+function failureKind({ conflict }: Extract<HostInput, { type: 'threw' }>): Pick<HostResult, 'fault' | 'conflict'> {
+  return conflict === undefined ? { fault: 'threw' } : { conflict };
 }
 
 function isUncommitted({ phase }: Participant): boolean {

@@ -1,7 +1,8 @@
 /** How the three state machines are driven: their options, inputs and effects. */
 import type { Json } from '../../../../core/kernel/index.ts';
+import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
-import type { ActRequest, ActResult, MemberInfo, MemberSelection, MemberSpec, OperationRecords } from './types.ts';
+import type { ActRequest, ActResult, MemberSpec, OperationRecords, SurveyAnswer, SurveyRequest } from './types.ts';
 
 /**
  * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
@@ -48,7 +49,14 @@ export type HostInput =
   /** `calledAt`: the clock, read just before the member's `commit` was called. */
   | { readonly type: 'committed'; readonly run: string; readonly name: string; readonly calledAt: number }
   /** `prepare` threw, or `commit` did, in which case `calledAt` is given. */
-  | { readonly type: 'threw'; readonly run: string; readonly name: string; readonly reason: string; readonly calledAt?: number }
+  | {
+      readonly type: 'threw';
+      readonly run: string;
+      readonly name: string;
+      readonly reason: string;
+      readonly calledAt?: number;
+      readonly conflict?: ConflictType | undefined;
+    }
   /** A halt, policy or budget kept `prepare` or `commit` from being called. `missed`: T had passed instead. Neither is a fault. */
   | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string; readonly missed?: boolean }
   /** `abort` returned or threw. */
@@ -90,6 +98,8 @@ export type CoordinatorInput =
   | { readonly type: 'root-frame'; readonly frame: Frame }
   /** Optional: another root has taken over, so connect now instead of at the next ping. */
   | { readonly type: 'root-changed' }
+  /** The node is stopping on purpose, so its members are not to count as lost. */
+  | { readonly type: 'retire' }
   /**
    * Answered by one `result` or `failed`, also across a change of root; until then, another `act` with the id is ignored.
    * `local`: this sector only, without the root.
@@ -97,8 +107,8 @@ export type CoordinatorInput =
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
   | { readonly type: 'cancel'; readonly id: string }
-  /** Lists members, or with `heal` ends the quarantine of members and lists those. Without a root: this sector's only. */
-  | { readonly type: 'survey'; readonly query: number; readonly selection: MemberSelection; readonly heal: boolean }
+  /** Without a root, it covers only this sector. */
+  | SurveyRequest
   | StoreInput;
 
 export type CoordinatorEffect =
@@ -108,7 +118,8 @@ export type CoordinatorEffect =
   | { readonly type: 'drop-host'; readonly host: string; readonly reason: string }
   | { readonly type: 'result'; readonly result: ActResult }
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
-  | { readonly type: 'members'; readonly query: number; readonly members: readonly MemberInfo[] }
+  | SurveyAnswer
+  | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
   | StoreEffect;
 

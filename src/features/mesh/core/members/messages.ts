@@ -1,6 +1,17 @@
 /** What the three tiers send each other. A time is on the sender's clock unless it says otherwise. */
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { ActRequest, ActResult, DecisionRecord, MemberInfo, MemberResult, MemberSelection, MemberSpec } from './types.ts';
+import type {
+  ActCounts,
+  ActRequest,
+  ActResult,
+  DecisionRecord,
+  MemberResult,
+  MemberSelection,
+  MemberSpec,
+  SectorCounts,
+  SurveyAnswer,
+  SurveyRequest,
+} from './types.ts';
 
 export const TIMEOUT_MS = 60_000;
 /** Votes are sent at most this often, except the last. */
@@ -80,7 +91,30 @@ export interface Offer {
   readonly leadMs: number;
   /** What a decision needs from the coordinator to its slowest host. */
   readonly downMs: number;
+  readonly health?: SectorCounts;
 }
+
+/** A coordinator's answer to a root that takes over an undecided operation. */
+export interface Resumed {
+  readonly type: 'resumed';
+  readonly run: string;
+  /** Null if the sector cannot continue. `shiftMs` is the first root's clock minus this root's. */
+  readonly state: { readonly offer: Offer; readonly hasPlan: boolean; readonly shiftMs: number } | null;
+}
+
+/** `at` is on the clock of the root that began the operation, which is the sender's if `isOwn`. */
+export interface Decide extends DecisionRecord {
+  readonly type: 'decide';
+  readonly run: string;
+  readonly isOwn: boolean;
+  /** That clock minus the sender's, if the sender has taken over the vote. */
+  readonly shiftMs?: number | undefined;
+  /** Asks for a report that only counts the members that followed the decision within this window. */
+  readonly summaryWindowMs?: number | undefined;
+}
+
+export type OutcomeCounts = Omit<ActCounts, 'quarantined'>;
+export type SectorSizes = readonly (readonly [node: string, members: number])[];
 
 export interface Plan {
   readonly type: 'plan';
@@ -88,6 +122,8 @@ export interface Plan {
   readonly payload: Json;
   /** When the votes should be at the root. */
   readonly votesBy: number;
+  /** Sent by a later root. The times are still on the first root's clock. */
+  readonly isResumed?: boolean;
   readonly at: number | null;
   readonly expiresAt: number;
   readonly commitTimeoutMs: number;
@@ -99,10 +135,13 @@ export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 export type SectorToRoot =
   | { readonly type: 'act'; readonly request: ActRequest }
   | { readonly type: 'cancel'; readonly id: string }
-  | { readonly type: 'survey'; readonly query: number; readonly selection: MemberSelection; readonly heal: boolean }
-  | { readonly type: 'members'; readonly query: number; readonly members: readonly MemberInfo[]; readonly isLast: boolean }
+  | SurveyRequest
+  | (SurveyAnswer & { readonly isLast: boolean })
   | { readonly type: 'unfinished'; readonly id: string; readonly run: string }
   | Offer
+  | Resumed
+  | { readonly type: 'census'; readonly members: number; readonly known: SectorSizes }
+  | { readonly type: 'summary'; readonly run: string; readonly counts: OutcomeCounts }
   | Votes
   | { readonly type: 'report'; readonly run: string; readonly members: readonly MemberResult[]; readonly decisionLateMs: number }
   | { readonly type: 'forgotten'; readonly run: string };
@@ -113,13 +152,15 @@ export type RootToSector =
       readonly run: string;
       readonly id: string;
       readonly selection: MemberSelection & { readonly action: string };
+      readonly obeysBreakers?: boolean;
     }
   | Plan
-  /** `at` is on the clock of the root that began the operation, which is the sender's if `isOwn`. */
-  | ({ readonly type: 'decide'; readonly run: string; readonly isOwn: boolean } & DecisionRecord)
+  | Decide
+  | { readonly type: 'resume'; readonly run: string }
+  | { readonly type: 'sizes'; readonly sizes: SectorSizes }
   | { readonly type: 'release'; readonly run: string }
   | { readonly type: 'outcomes'; readonly id: string; readonly members: readonly MemberResult[] }
   | { readonly type: 'result'; readonly result: Omit<ActResult, 'members'> }
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
-  | { readonly type: 'survey'; readonly query: number; readonly selection: MemberSelection; readonly heal: boolean }
-  | { readonly type: 'members'; readonly query: number; readonly members: readonly MemberInfo[]; readonly isLast: boolean };
+  | SurveyRequest
+  | (SurveyAnswer & { readonly isLast: boolean });

@@ -62,10 +62,10 @@ export class Requests {
 
   hear(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
     if (message.type === 'members') {
-      const { query } = message;
+      const { query, sectors } = message;
       const members = this.#surveys.get(query)?.members ?? [];
       members.push(...message.members);
-      if (message.isLast && this.#surveys.delete(query)) this.#emit({ type: 'members', query, members });
+      if (message.isLast && this.#surveys.delete(query)) this.#emit({ type: 'members', query, members, sectors });
       return;
     }
     const id = message.type === 'result' ? message.result.id : message.id;

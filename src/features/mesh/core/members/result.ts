@@ -1,11 +1,27 @@
 /** Builds an operation's result from its stored records and the sectors' reports. */
+import type { OutcomeCounts } from './messages.ts';
 import type { ActResult, BeginRecord, DecisionRecord, MemberResult } from './types.ts';
+
+export interface SectorReport {
+  readonly report: readonly MemberResult[];
+  /** The members that the sector counted instead of listing them. */
+  readonly summary: OutcomeCounts | undefined;
+}
+
+export function countReported({ report, summary }: SectorReport): number {
+  return report.length + (summary?.invited ?? 0);
+}
+
+/** Whether a member did anything but follow the decision in time. */
+export function isException({ outcome, lateMs, reason }: MemberResult, windowMs: number, decisionReason: string): boolean {
+  return outcome === 'committed' ? Math.abs(lateMs ?? Infinity) > windowMs : outcome !== 'aborted' || reason !== decisionReason;
+}
 
 export function resultOf(
   id: string,
   begin: BeginRecord,
   { decision, reason, at }: DecisionRecord,
-  reportOf: (node: string) => readonly MemberResult[],
+  reportOf: (node: string) => SectorReport,
 ): ActResult {
   const { action, windowMs, quarantined } = begin;
   const absent = begin.absent.map((name): MemberResult => ({
@@ -14,10 +30,20 @@ export function resultOf(
     outcome: 'missed',
     reason: 'no active member with this name matches',
   }));
-  const members = [...begin.sectors.flatMap(({ node }) => reportOf(node)), ...absent];
+  const members = [...begin.sectors.flatMap(({ node }) => reportOf(node).report), ...absent];
   const invited = begin.sectors.reduce((sum, sector) => sum + sector.invited, absent.length);
-  const unknown = invited - members.length;
-  const counts = { invited, prepared: 0, committed: 0, inWindow: 0, uncertain: 0, aborted: 0, missed: 0, failed: 0, unknown };
+  const counts = countOutcomes(members, windowMs);
+  for (const { node } of begin.sectors)
+    for (const key of Object.keys(counts) as (keyof OutcomeCounts)[]) counts[key] += reportOf(node).summary?.[key] ?? 0;
+  counts.unknown += invited - counts.invited;
+  const silent = begin.sectors.filter((sector) => countReported(reportOf(sector.node)) < sector.invited).map(({ node }) => node);
+  const unreachable = [...begin.unreachable, ...silent];
+  return { id, action, decision, reason, at, windowMs, counts: { ...counts, invited, quarantined }, unreachable, members };
+}
+
+export function countOutcomes(members: readonly MemberResult[], windowMs: number): Record<keyof OutcomeCounts, number> {
+  const invited = members.length;
+  const counts = { invited, prepared: 0, committed: 0, inWindow: 0, uncertain: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
   for (const { outcome, prepareMs, lateMs, clockBoundMs = 0 } of members) {
     counts[outcome] += 1;
     if (prepareMs !== undefined) counts.prepared += 1;
@@ -25,7 +51,5 @@ export function resultOf(
     counts.inWindow += 1;
     if (Math.abs(lateMs) + clockBoundMs > windowMs) counts.uncertain += 1;
   }
-  const silent = begin.sectors.filter((sector) => reportOf(sector.node).length < sector.invited).map(({ node }) => node);
-  const unreachable = [...begin.unreachable, ...silent];
-  return { id, action, decision, reason, at, windowMs, counts: { ...counts, quarantined }, unreachable, members };
+  return counts;
 }

@@ -1,19 +1,22 @@
 /**
  * One operation at the root: invite, store the beginning, collect votes, store the decision, collect reports, store the result.
- * The store's answer always prevails, and a root never decides to commit an operation that it did not begin.
+ * The store's answer always prevails, so a later root can safely take over the vote. It does so on the first root's clock.
  */
 import { sha256Hex, sortedJson } from '../../../../core/kernel/index.ts';
 import { Ballot } from './ballot.ts';
 import type { Downlinks } from './connections.ts';
+import { admissionRefusal, type Census } from './health.ts';
 import { chunks } from './link.ts';
 import type { StoreEffect, StoreInput } from './machines.ts';
-import type { MeshFailure, Offer, RootToSector, SectorToRoot } from './messages.ts';
-import { resultOf } from './result.ts';
+import type { MeshFailure, Offer, OutcomeCounts, Resumed, RootToSector, SectorToRoot } from './messages.ts';
+import { countReported, resultOf } from './result.ts';
 import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, OperationRecords } from './types.ts';
 
 const WINDOW_MS = 50;
 /** How long an invitation waits for a node that is neither answering nor known to be gone. */
 const INVITE_MS = 5_000;
+const ROOT_CHANGED = 'the root changed before the decision';
+const TERMS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
 const STORE_RETRY_MS = 500;
 const STORE_ATTEMPTS = 20;
 const EXTRA_MS_MAX = 10_000;
@@ -23,6 +26,7 @@ export interface RootContext {
   readonly sectors: Downlinks<RootToSector>;
   /** Set for a coordinator's own root, which may conduct only that sector. */
   readonly onlyNode: string | undefined;
+  readonly census: Census;
   /** The recent peak of the store's latency. */
   storeMs: number;
   /** Added to the margin after decisions have arrived late. */
@@ -39,6 +43,7 @@ interface Part {
   prepared: number;
   declined: number;
   report: MemberResult[];
+  summary: OutcomeCounts | undefined;
   /** Its coordinator has restarted, and knows nothing of the operation. */
   isForgotten: boolean;
 }
@@ -56,7 +61,7 @@ export class RootOperation {
   /** Runs that sectors hold under this id. */
   readonly #held: [node: string, run: string][] = [];
   #asked: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
-  #phase: 'storing' | 'inviting' | 'voting' | 'reporting' = 'storing';
+  #phase: 'storing' | 'inviting' | 'resuming' | 'voting' | 'reporting' = 'storing';
   #write = { records: {} as OperationRecords, startedAt: 0, attempts: 0 };
   /** When the invitation ends or the store is tried again. */
   #until = Infinity;
@@ -64,6 +69,12 @@ export class RootOperation {
   #decision: DecisionRecord | undefined;
   #ballot: Ballot | undefined;
   #isCancelled = false;
+  /** Why the operation is aborted before any member prepares. */
+  #refusal: string | null = null;
+  /** The answer of each node that was asked to resume. */
+  readonly #resumed = new Map<string, Resumed['state'] | undefined>();
+  /** After a takeover: the first root's clock minus this root's. */
+  #shiftMs: number | undefined;
   #decisionLateMs = 0;
 
   constructor(root: RootContext, id: string, run: string, now: number) {
@@ -89,18 +100,23 @@ export class RootOperation {
 
   /** Sends a sector what it needs in the present phase. That is safe to repeat. */
   brief(node: string): void {
+    if (this.#phase === 'resuming') return this.#root.sectors.send(node, { type: 'resume', run: this.run });
     const part = this.#parts.get(node);
     if (part === undefined) return;
     const { sectors } = this.#root;
     const { run } = this;
     if (this.#phase === 'inviting') {
-      const { action, members, labels } = this.#asked!.request;
+      const { action, members, labels, priority } = this.#asked!.request;
       const selection = { action, ...(members && { members }), ...(labels && { labels }) };
-      if (part.offer === undefined) sectors.send(node, { type: 'invite', run, id: this.#id, selection });
-    } else if (this.#phase === 'voting') sectors.send(node, this.#ballot!.plan);
-    else if (this.#phase === 'reporting' && part.report.length < part.invited) {
-      part.report = [];
-      sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...this.#decision! });
+      if (part.offer === undefined)
+        sectors.send(node, { type: 'invite', run, id: this.#id, selection, obeysBreakers: priority !== undefined });
+    } else if (this.#phase === 'voting') {
+      if (part.offer !== undefined) sectors.send(node, { ...this.#ballot!.plan, isResumed: run !== this.#ownRun });
+    } else if (this.#phase === 'reporting' && countReported(part) < part.invited) {
+      Object.assign(part, { report: [], summary: undefined });
+      const { outcomes, windowMs } = this.#begin!;
+      const how = { shiftMs: this.#shiftMs, summaryWindowMs: outcomes === 'exceptions' ? windowMs : undefined };
+      sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...how, ...this.#decision! });
     }
   }
 
@@ -108,7 +124,11 @@ export class RootOperation {
     this.#callers.delete(node);
   }
 
-  hear(node: string, message: Extract<SectorToRoot, { type: 'offer' | 'votes' | 'report' | 'forgotten' }>): void {
+  hear(
+    node: string,
+    message: Extract<SectorToRoot, { type: 'offer' | 'votes' | 'report' | 'summary' | 'forgotten' | 'resumed' }>,
+  ): void {
+    if (message.type === 'resumed') return void this.#resumed.set(node, message.state);
     const part = this.#parts.get(node);
     if (part === undefined) return;
     if (message.type === 'forgotten') part.isForgotten = true;
@@ -116,6 +136,7 @@ export class RootOperation {
     else if (message.type === 'offer') {
       if (this.#phase === 'inviting') Object.assign(part, { offer: message, invited: message.invited });
     } else if (this.#phase === 'reporting') {
+      if (message.type === 'summary') return void (part.summary = message.counts);
       part.report.push(...message.members);
       this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
     }
@@ -149,8 +170,10 @@ export class RootOperation {
     else if (decision !== undefined) {
       this.#decision = decision;
       this.#enter('reporting');
-    } else if (begin.run === this.#ownRun) this.#openBallot(now);
-    else this.#store({ decision: this.#abort('the root changed before the decision') }, now);
+    } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
+      this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
+    else if (begin.run === this.#ownRun) this.#openBallot(this.#asked!.request.payload, now);
+    else this.#askToResume(now);
   }
 
   poll(now: number): void {
@@ -160,17 +183,20 @@ export class RootOperation {
     } else if (this.#phase === 'voting') {
       const decision = this.#verdict(now);
       if (decision !== null) this.#store({ decision }, now);
+    } else if (this.#phase === 'resuming') {
+      const isAwaited = [...this.#resumed].some(([node, state]) => state === undefined && !this.#root.isGone(node, now));
+      if (now >= this.#until || !isAwaited) this.#resume(now);
     } else if (this.#phase === 'inviting') {
       if (now >= this.#until || !this.#awaits((part) => part.offer === undefined, now))
         this.#store({ begin: this.#beginning() }, now);
-    } else if (!this.#awaits((part) => part.report.length < part.invited, now)) {
+    } else if (!this.#awaits((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
-      this.#store({ result: resultOf(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!.report) }, now);
+      this.#store({ result: resultOf(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
     }
   }
 
   wakeAt(): number {
-    return this.#phase === 'voting' ? this.#ballot!.wakeAt : this.#until;
+    return this.#phase === 'voting' ? this.#ballot!.wakeAt - (this.#shiftMs ?? 0) : this.#until;
   }
 
   #store(records: OperationRecords, now: number): void {
@@ -192,9 +218,15 @@ export class RootOperation {
   }
 
   #beginning(): BeginRecord {
-    const { request, digest } = this.#asked!;
+    const { request, digest, at: askedAt } = this.#asked!;
     const parts = [...this.#parts];
     const found = new Set(parts.flatMap(([, part]) => part.offer?.found ?? []));
+    const unreachable = parts.filter(([, part]) => part.offer === undefined).map(([node]) => node);
+    const terms = {
+      askedAt,
+      ...Object.fromEntries(TERMS.flatMap((key) => (request[key] === undefined ? [] : [[key, request[key]]]))),
+    };
+    this.#refusal = this.#refuse(request, unreachable);
     return {
       run: this.#ownRun,
       action: request.action,
@@ -204,8 +236,44 @@ export class RootOperation {
       sectors: parts.filter(([, part]) => part.invited > 0).map(([node, { invited }]) => ({ node, invited })),
       absent: [...new Set(request.members)].filter((name) => !found.has(name)),
       quarantined: parts.reduce((sum, [, part]) => sum + (part.offer?.quarantined ?? 0), 0),
-      unreachable: parts.filter(([, part]) => part.offer === undefined).map(([node]) => node),
+      unreachable,
+      ...(request.outcomes !== undefined && { outcomes: request.outcomes }),
+      ...(this.#refusal === null && { terms }),
     };
+  }
+
+  #refuse(request: ActRequest, unreachable: readonly string[]): string | null {
+    if (request.quorum === 1 && request.members === undefined && unreachable.length > 0)
+      return `every member is required, but these nodes did not answer: ${unreachable.join(', ')}`;
+    const parts = [...this.#parts.values()];
+    const invited = parts.reduce((sum, part) => sum + part.invited, 0);
+    const lost = this.#root.census.unreachable((node) => this.#parts.get(node)?.offer !== undefined);
+    return admissionRefusal(request, invited, [...parts.flatMap(({ offer }) => offer?.health ?? []), ...lost]);
+  }
+
+  /** Asks nodes without invited members too: a node repeats its callers' requests and cancellations before it answers. */
+  #askToResume(now: number): void {
+    this.#phase = 'resuming';
+    this.#until = now + INVITE_MS;
+    for (const node of new Set([...this.#root.nodes(), ...this.#parts.keys()])) {
+      this.#resumed.set(node, undefined);
+      this.brief(node);
+    }
+  }
+
+  /** The payload is not stored, so a sector that lacks the plan takes part only if a caller has repeated the request. */
+  #resume(now: number): void {
+    const request = this.#asked?.digest === this.#begin!.digest ? this.#asked.request : undefined;
+    const shifts: number[] = [];
+    for (const [node, part] of this.#parts) {
+      const state = this.#resumed.get(node);
+      if (state == null || (!state.hasPlan && request === undefined)) continue;
+      part.offer = state.offer;
+      shifts.push(state.shiftMs);
+    }
+    if (shifts.length === 0) return this.#store({ decision: this.#abort(ROOT_CHANGED) }, now);
+    this.#shiftMs = shifts.toSorted((a, b) => a - b)[shifts.length >> 1];
+    this.#openBallot(request?.payload ?? null, now);
   }
 
   /** From here on, the operation consists of the sectors that the stored record names. */
@@ -220,40 +288,44 @@ export class RootOperation {
     this.run = begin.run;
   }
 
-  #openBallot(now: number): void {
-    const { request, at } = this.#asked!;
+  #openBallot(payload: ActRequest['payload'], now: number): void {
     let [leadMs, isCold] = [0, false];
     for (const [node, { offer }] of this.#parts) {
-      leadMs = Math.max(leadMs, 2 * (this.#root.sectors.links.get(node)?.delayMs ?? 0) + offer!.leadMs);
-      isCold ||= offer!.isCold;
+      if (offer === undefined) continue;
+      leadMs = Math.max(leadMs, 2 * (this.#root.sectors.links.get(node)?.delayMs ?? 0) + offer.leadMs);
+      isCold ||= offer.isCold;
     }
-    this.#ballot = new Ballot(this.run, request, at, { leadMs, isCold }, this.#reachMs(), now);
+    this.#ballot = new Ballot(
+      this.run,
+      this.#begin!.terms!,
+      payload,
+      { leadMs, isCold },
+      this.#reachMs(),
+      now + (this.#shiftMs ?? 0),
+    );
     const decision = this.#verdict(now);
     // An operation that cannot succeed is aborted before any member prepares.
-    if (decision?.decision === 'abort') this.#store({ decision }, now);
-    else this.#enter('voting');
+    if (decision?.decision !== 'abort') this.#enter('voting');
+    if (decision !== null) this.#store({ decision }, now);
   }
 
   #verdict(now: number): DecisionRecord | null {
-    const { absent, unreachable } = this.#begin!;
-    const { quorum, members } = this.#asked!.request;
+    const { absent } = this.#begin!;
     if (this.#isCancelled) return this.#abort('the caller cancelled it');
-    if (quorum === 1 && members === undefined && unreachable.length > 0)
-      return this.#abort(`every member is required, but these nodes did not answer: ${unreachable.join(', ')}`);
     const count = { invited: absent.length, prepared: 0, pending: 0 };
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;
-      if (part.isForgotten || this.#root.isGone(node, now)) continue;
+      if (part.offer === undefined || part.isForgotten || this.#root.isGone(node, now)) continue;
       count.prepared += part.prepared;
       count.pending += part.invited - part.prepared - part.declined;
     }
-    return this.#ballot!.verdict(count, this.#reachMs(), now);
+    return this.#ballot!.verdict(count, this.#reachMs(), now + (this.#shiftMs ?? 0));
   }
 
   #reachMs(): number {
     let downMs = 0;
     for (const [node, { offer }] of this.#parts)
-      downMs = Math.max(downMs, (this.#root.sectors.links.get(node)?.slowDelayMs ?? 0) + offer!.downMs);
+      downMs = Math.max(downMs, (this.#root.sectors.links.get(node)?.slowDelayMs ?? 0) + (offer?.downMs ?? 0));
     return this.#root.storeMs + downMs + this.#root.extraMs;
   }
 
@@ -289,5 +361,5 @@ export class RootOperation {
 }
 
 function newPart(invited: number): Part {
-  return { offer: undefined, invited, prepared: 0, declined: 0, report: [], isForgotten: false };
+  return { offer: undefined, invited, prepared: 0, declined: 0, report: [], summary: undefined, isForgotten: false };
 }

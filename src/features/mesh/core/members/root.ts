@@ -1,15 +1,16 @@
 /** The top tier. It conducts operations and collects member lists, and knows only sectors, so a new root needs no handover. */
 import { Downlinks, earliest } from './connections.ts';
+import { Census } from './health.ts';
 import { chunks, LINK_TIMEOUT_MS } from './link.ts';
 import type { Machine, MachineOptions, RootEffect, RootInput } from './machines.ts';
 import type { SectorToRoot } from './messages.ts';
 import { type RootContext, RootOperation } from './root-operation.ts';
-import type { MemberInfo } from './types.ts';
+import type { MemberInfo, SurveyAnswer } from './types.ts';
 
 interface Survey {
   readonly caller: string;
   readonly asked: Extract<SectorToRoot, { type: 'survey' }>;
-  readonly answers: Map<string, { members: MemberInfo[]; isComplete: boolean }>;
+  readonly answers: Map<string, { members: MemberInfo[]; isComplete: boolean; sectors?: SurveyAnswer['sectors'] }>;
 }
 
 export class Root implements Machine<RootInput, RootEffect> {
@@ -31,7 +32,8 @@ export class Root implements Machine<RootInput, RootEffect> {
     this.#options = options;
     const sectors: RootContext['sectors'] = new Downlinks(options, {
       up: (node) => this.#connect(node),
-      down: (node) => {
+      down: (node, now) => {
+        this.#context.census.disconnect(node, now);
         for (const operation of this.#operations.values()) operation.disconnect(node);
         for (const [query, { caller }] of this.#surveys) if (caller === node) this.#surveys.delete(query);
       },
@@ -40,6 +42,7 @@ export class Root implements Machine<RootInput, RootEffect> {
     this.#context = {
       sectors,
       onlyNode,
+      census: new Census(),
       storeMs: 0,
       extraMs: 0,
       nodes: () => [...new Set([...sectors.links.keys(), ...(this.#liveNodes ?? [])])].toSorted(),
@@ -75,16 +78,20 @@ export class Root implements Machine<RootInput, RootEffect> {
   }
 
   poll(now: number): RootEffect[] {
-    const { sectors, isGone } = this.#context;
+    const { sectors, isGone, census } = this.#context;
     this.#polledAt = now;
     sectors.expire(now);
+    const sizes = census.poll(now);
+    if (sizes !== null) for (const node of sectors.links.keys()) sectors.send(node, { type: 'sizes', sizes });
     for (const operation of this.#operations.values()) operation.poll(now);
     for (const [key, { caller, asked, answers }] of this.#surveys) {
       if ([...answers].some(([node, answer]) => !answer.isComplete && !isGone(node, now))) continue;
       const { query } = asked;
       for (const members of chunks([...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : []))))
         sectors.send(caller, { type: 'members', query, members, isLast: false });
-      sectors.send(caller, { type: 'members', query, members: [], isLast: true });
+      const lost = asked.health === true ? census.unreachable((node) => answers.get(node)?.isComplete === true) : [];
+      const health = [...[...answers.values()].flatMap((answer) => answer.sectors ?? []), ...lost];
+      sectors.send(caller, { type: 'members', query, members: [], sectors: health, isLast: true });
       this.#surveys.delete(key);
     }
     const effects = this.#effects;
@@ -121,7 +128,10 @@ export class Root implements Machine<RootInput, RootEffect> {
         return this.#operations.get(message.id)?.cancel();
       case 'unfinished':
         return this.#operation(message.id, now).noteUnfinished(node, message.run);
+      case 'census':
+        return this.#context.census.hear(node, message.members, message.known, now);
       case 'survey': {
+        if (message.heal) this.#context.census.heal(message.selection.members);
         const query = this.#serial++;
         const survey: Survey = { caller: node, asked: message, answers: new Map() };
         for (const each of this.#context.nodes()) {
@@ -134,6 +144,7 @@ export class Root implements Machine<RootInput, RootEffect> {
         const answer = this.#surveys.get(message.query)?.answers.get(node);
         if (answer === undefined) return;
         answer.members.push(...message.members);
+        answer.sectors = message.sectors;
         answer.isComplete = message.isLast;
         return;
       }

@@ -1,10 +1,12 @@
 /** The members of one sector: who they are, how long each takes to prepare, and which are quarantined. */
 import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
 import { clampLog, quantileStep } from '../estimator.ts';
+import { type Cluster, Clusters } from './clusters.ts';
+import { LOST_MS } from './health.ts';
 import type { HostResult } from './messages.ts';
-import type { MemberSelection, MemberSpec } from './types.ts';
+import type { MemberConflict, MemberSelection, MemberSpec, SectorHealthReport } from './types.ts';
 
-export const FAULTS_BEFORE_QUARANTINE = 3;
+const FAULTS_BEFORE_QUARANTINE = 3;
 /** The share of members that should be prepared within their lead. */
 const TAU = 0.99;
 /** Added before ratios are taken, so that scheduling noise on a very short `prepare` does not lengthen the lead of a long one. */
@@ -23,10 +25,12 @@ export interface Member {
   declaredMs: number | undefined;
   /** Since its last commit. */
   faults: number;
+  readonly cluster: Cluster;
+  quarantine: { readonly reason: string; readonly conflict?: MemberConflict } | null;
 }
 
 export function isQuarantined(member: Member): boolean {
-  return member.faults >= FAULTS_BEFORE_QUARANTINE;
+  return member.quarantine !== null;
 }
 
 /**
@@ -38,33 +42,81 @@ function groupOf(action: string, usualMs: number): string {
 }
 
 export class Roster {
+  readonly clusters: Clusters;
+  /** When each member vanished without leaving, oldest first. */
+  readonly #lost = new Map<string, number>();
   readonly #members = new Map<string, Member>();
   /** By `groupOf`, the tracked quantile of log(measured / usual), which the members of a group share. */
   readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
+
+  constructor(node = 'local') {
+    this.clusters = new Clusters(node);
+  }
+
+  get size(): number {
+    return this.#members.size;
+  }
 
   /** False if the name is taken. */
   join(host: string, { name, actions, labels = NO_LABELS, prepareMs }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
-    this.#members.set(name, { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0 });
+    const cluster = this.clusters.vacancy(host);
+    const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine: null };
+    cluster.members.push(member);
+    this.#members.set(name, member);
+    this.#lost.delete(name);
     return true;
   }
 
-  leave(host: string, name: string): void {
-    if (this.#members.get(name)?.host === host) this.#members.delete(name);
+  /** False if the host has no such member. */
+  leave(host: string, name: string): boolean {
+    const member = this.#members.get(name);
+    if (member?.host !== host) return false;
+    this.clusters.remove(host, member);
+    return this.#members.delete(name);
   }
 
-  removeHost(host: string): void {
-    for (const name of this.#members.keys()) this.leave(host, name);
+  removeHost(host: string, now: number): void {
+    this.#expireLost(now);
+    for (const name of this.#members.keys()) if (this.leave(host, name)) this.#lost.set(name, now);
+  }
+
+  /** Closes the selected members' breakers, and returns those whose quarantine it ends. */
+  heal(selection: MemberSelection): Member[] {
+    const selected = this.select(selection);
+    const { sector } = this.clusters;
+    if (selection.members?.includes(sector.name) ?? true) this.#lost.clear();
+    if (selected.length === this.size) sector.reset();
+    for (const { cluster } of selected) cluster.reset();
+    const healed = selected.filter(isQuarantined);
+    for (const member of healed) Object.assign(member, { faults: 0, quarantine: null });
+    return healed;
+  }
+
+  /** Returns the selected members that were not quarantined before. */
+  quarantine(selection: MemberSelection): Member[] {
+    const members = this.select(selection).filter((member) => !isQuarantined(member));
+    for (const member of members) member.quarantine = { reason: 'an operator quarantined it' };
+    return members;
+  }
+
+  health(now: number): SectorHealthReport {
+    this.#expireLost(now);
+    const [{ sector }, clusters, lost] = [this.clusters, this.clusters.all(), this.#lost.size];
+    const counts = { members: this.size + lost, active: 0, quarantined: 0, lost, clusters: clusters.length };
+    for (const cluster of clusters) {
+      const quarantined = cluster.members.filter(({ quarantine }) => quarantine !== null).length;
+      counts.quarantined += quarantined;
+      if (this.clusters.breaker(cluster, now) !== 'open') counts.active += cluster.members.length - quarantined;
+    }
+    const trippedClusters = clusters.filter((cluster) => cluster.state(now) !== 'closed').map(({ name }) => name);
+    return { name: sector.name, reachable: true, ...counts, breaker: sector.state(now), trippedClusters };
   }
 
   select({ action, members, labels = NO_LABELS }: MemberSelection): Member[] {
     const wanted = Object.entries(labels);
-    const named =
-      members === undefined
-        ? [...this.#members.values()]
-        : [...new Set(members)].flatMap((name) => this.#members.get(name) ?? []);
-    return named.filter(
+    return this.#named(members).filter(
       (member) =>
         (action === undefined || member.actions.includes(action)) && wanted.every(([key, value]) => member.labels[key] === value),
     );
@@ -95,7 +147,26 @@ export class Roster {
     if (isQuarantined(member)) return false;
     if (result.outcome === 'committed') member.faults = 0;
     else if (result.fault !== undefined) member.faults += 1;
+    if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
+      const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
+      member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
+    }
     return isQuarantined(member);
+  }
+
+  #expireLost(now: number): void {
+    for (const [name, at] of this.#lost) {
+      if (now < at + LOST_MS) return;
+      this.#lost.delete(name);
+    }
+  }
+
+  /** The members that these names of members, clusters and sectors stand for. */
+  #named(targets: readonly string[] | undefined): Member[] {
+    const names = new Set(targets);
+    if (targets === undefined || names.has(this.clusters.sector.name)) return [...this.#members.values()];
+    if (!targets.some((name) => name.startsWith('cluster/'))) return [...names].flatMap((name) => this.#members.get(name) ?? []);
+    return [...this.#members.values()].filter(({ name, cluster }) => names.has(name) || names.has(cluster.name));
   }
 
   /** Returns the member's new usual time. */

@@ -1,19 +1,25 @@
 /** One operation in a sector coordinator: it passes the plan and the decision down, and adds up votes and reports. */
 import type { ClockEstimate } from '../clock-bound.ts';
+import { priorityOf } from '../conflicts.ts';
+import type { Cluster } from './clusters.ts';
 import type { Downlinks, Uplink } from './connections.ts';
 import { chunks, driftMs } from './link.ts';
 import type { CoordinatorEffect } from './machines.ts';
 import {
+  type Decide,
+  type HostResult,
   type HostToSector,
   type Offer,
   type Plan,
+  type Resumed,
   type RootToSector,
   type SectorToHost,
   type SectorToRoot,
   VOTE_INTERVAL_MS,
 } from './messages.ts';
-import { FAULTS_BEFORE_QUARANTINE, isQuarantined, type Member, type Roster } from './roster.ts';
-import type { DecisionRecord, MemberResult } from './types.ts';
+import { countOutcomes, isException } from './result.ts';
+import { isQuarantined, type Member, type Roster } from './roster.ts';
+import type { MemberResult } from './types.ts';
 
 /** How long a connected host may overrun its own time limits before its report is given up. */
 const REPORT_GRACE_MS = 30_000;
@@ -47,23 +53,29 @@ export class SectorRun {
   readonly #sector: Sector;
   readonly #action: string;
   readonly #groups = new Map<string, Group>();
-  readonly #reportTo = new Set<RootLink>();
-  /** With the clock of the root that began the operation, by which a decision that a later root passes on is translated. */
-  #plan: { readonly clock: ClockEstimate; readonly at: number; readonly commitTimeoutMs: number } | undefined;
+  readonly #reportTo = new Map<RootLink, Decide>();
+  /** The calls that the breakers have not counted yet. */
+  readonly #calls: { readonly cluster: Cluster; readonly isFault: boolean }[] = [];
+  /** The clock of the root that began the operation, and when it was read. It translates the times that a later root sends. */
+  #origin: ClockEstimate & { readonly at: number };
+  #plan: { readonly commitTimeoutMs: number } | undefined;
   #isDecided = false;
   #giveUpAt = Infinity;
   #hasNewVotes = false;
   #votedAt = -Infinity;
   #decisionLateMs = 0;
 
-  constructor(sector: Sector, via: RootLink, { run, id, selection }: Extract<RootToSector, { type: 'invite' }>, now: number) {
+  constructor(sector: Sector, via: RootLink, invite: Extract<RootToSector, { type: 'invite' }>, now: number) {
+    const { run, id, selection, obeysBreakers = false } = invite;
+    this.#origin = { ...via.link.clock(now), at: now };
     this.#sector = sector;
     this.via = via;
     this.id = id;
     this.#action = selection.action;
     this.forgetAt = now + RETENTION_MS;
     const matching = sector.roster.select(selection);
-    const invited = matching.filter((member) => !isQuarantined(member));
+    const healthy = matching.filter((member) => !isQuarantined(member));
+    const invited = obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy;
     for (const member of invited) {
       if (!this.#groups.has(member.host))
         this.#groups.set(member.host, { members: [], results: [], prepared: 0, declined: 0, mayCommit: false });
@@ -78,18 +90,30 @@ export class SectorRun {
         leadMs = Math.max(leadMs, 2 * delayMs + (each ?? 0));
       }
     }
-    const found = selection.members === undefined ? [] : invited.map((member) => member.name);
+    const { name: sectorName, members, active, breaker } = sector.roster.health(now);
+    const asked = new Set(selection.members);
+    const present = new Set(asked.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]));
+    const found = [...asked].filter((name) => present.has(name));
     // A quarantined member that is asked for by name counts as invited and missed instead.
-    const quarantined = selection.members === undefined ? matching.length - invited.length : 0;
-    this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs };
+    const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !asked.has(name)).length;
+    const quarantined = countUnnamed(matching) - countUnnamed(invited);
+    const health = { members, active, breaker };
+    this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs, health };
+  }
+
+  resume(from: RootLink, now: number): Resumed['state'] {
+    if (from !== this.via || this.#isDecided) return null;
+    const shiftMs = this.#origin.offsetMs - from.link.clock(now).offsetMs;
+    return { offer: this.offer, hasPlan: this.#plan !== undefined, shiftMs };
   }
 
   plan(plan: Plan, now: number): void {
     this.#hasNewVotes = true;
     if (this.#plan !== undefined || this.#isDecided) return;
     const { run, payload, commitTimeoutMs } = plan;
-    const clock = this.via.link.clock(now);
-    this.#plan = { clock, at: now, commitTimeoutMs };
+    if (plan.isResumed !== true) this.#origin = { ...this.via.link.clock(now), at: now };
+    const clock = this.#origin;
+    this.#plan = { commitTimeoutMs };
     const expiresAt = plan.expiresAt - clock.offsetMs;
     const at = plan.at === null ? null : plan.at - clock.offsetMs;
     const common = { type: 'prepare', run, id: this.id, action: this.#action, payload, at, expiresAt, commitTimeoutMs } as const;
@@ -105,8 +129,8 @@ export class SectorRun {
     }
   }
 
-  decide(from: RootLink, decision: DecisionRecord & { readonly isOwn: boolean }, now: number): void {
-    this.#reportTo.add(from);
+  decide(from: RootLink, decision: Decide, now: number): void {
+    this.#reportTo.set(from, decision);
     if (this.#isDecided) return;
     this.#isDecided = true;
     const { reason, timedOut } = decision;
@@ -117,9 +141,9 @@ export class SectorRun {
         this.#fill(group, isAbort ? 'aborted' : 'missed', isAbort ? reason : 'its node did not receive the plan');
       return;
     }
-    const clock = decision.isOwn ? from.link.clock(now) : plan.clock;
+    const clock = this.#decisionClock(from, decision, now);
     const at = decision.at === null ? null : decision.at - clock.offsetMs;
-    const boundMs = clock.boundMs + driftMs((at ?? now) - (decision.isOwn ? now : plan.at));
+    const boundMs = clock.boundMs + driftMs((at ?? now) - clock.at);
     const mayCommit = decision.decision === 'commit';
     this.#giveUpAt = (mayCommit ? Math.max(now, at ?? now) + plan.commitTimeoutMs : now) + REPORT_GRACE_MS;
     this.forgetAt = this.#giveUpAt + RETENTION_MS;
@@ -131,7 +155,7 @@ export class SectorRun {
   }
 
   /** False if the message contradicts what the host was asked. */
-  hear(host: string, message: Extract<HostToSector, { run: string }>): boolean {
+  hear(host: string, message: Extract<HostToSector, { run: string }>, now: number): boolean {
     const group = this.#groups.get(host);
     if (group === undefined || group.results.length === group.members.length) return true;
     this.#hasNewVotes = true;
@@ -145,11 +169,9 @@ export class SectorRun {
     for (const result of message.members) {
       const member = group.members[group.results.length];
       if (member?.name !== result.name || (result.outcome === 'committed' && !group.mayCommit)) return false;
-      const { name, fault, ...rest } = result;
+      const { name, fault: _fault, ...rest } = result;
       group.results.push({ name, ...rest, node: this.#sector.node });
-      if (!this.#sector.roster.observe(member, this.#action, result)) continue;
-      const last = fault === 'hung' ? 'it did not return in time' : result.reason;
-      this.#sector.emit({ type: 'quarantined', name, reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` });
+      this.#observe(member, result, now);
     }
     return true;
   }
@@ -186,13 +208,45 @@ export class SectorRun {
     }
     this.#hasNewVotes = false;
     if (this.#reportTo.size === 0 || this.#incomplete().length > 0) return;
-    for (const members of chunks([...this.#groups.values()].flatMap((group) => group.results)))
-      for (const link of this.#reportTo) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
+    const names = this.#sector.roster.clusters.record(this.#calls.splice(0), now);
+    if (names.length > 0) this.#sector.emit({ type: 'tripped', names });
+    for (const [link, decision] of this.#reportTo) this.#report(link, decision);
     this.#reportTo.clear();
   }
 
   wakeAt(): number {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
+  }
+
+  #decisionClock(from: RootLink, { isOwn, shiftMs }: Decide, now: number): ClockEstimate & { readonly at: number } {
+    const [live, origin] = [from.link.clock(now), this.#origin];
+    if (isOwn) return { ...live, at: now };
+    if (shiftMs === undefined) return origin;
+    // Following the live root keeps the sectors together, however far they have drifted since the first root was lost.
+    const offsetMs = live.offsetMs + shiftMs;
+    return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
+  }
+
+  #observe(member: Member, result: HostResult, now: number): void {
+    const { roster, emit } = this.#sector;
+    const { name, fault, conflict: type, reason: detail = '' } = result;
+    const isNewlyQuarantined = roster.observe(member, this.#action, result);
+    if (type !== undefined) {
+      const sector = roster.clusters.sector.name;
+      const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: priorityOf(type, 1) };
+      member.quarantine = { reason: `${type}: ${detail}`, conflict };
+    } else if (fault !== undefined || result.prepareMs !== undefined)
+      this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });
+    if (isNewlyQuarantined || type !== undefined) emit({ type: 'quarantined', name, reason: member.quarantine!.reason });
+  }
+
+  #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {
+    const results = [...this.#groups.values()].flatMap((group) => group.results);
+    const { listed = [], counted } = Object.groupBy(results, (result) =>
+      windowMs === undefined || isException(result, windowMs, reason) ? 'listed' : 'counted',
+    );
+    for (const members of chunks(listed)) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
+    if (counted !== undefined) link.send({ type: 'summary', run, counts: countOutcomes(counted, windowMs!) });
   }
 
   #incomplete(): [string, Group][] {

@@ -1,6 +1,9 @@
 /** The data that callers of the member protocol see: members, requests, results and stored records. All of it is JSON. */
 import type { Json } from '../../../../core/kernel/index.ts';
+import type { BreakerState } from '../../../../core/structures/index.ts';
 import type { ImpedanceClass } from '../classes.ts';
+import type { ConflictType } from '../conflicts.ts';
+import type { Mode } from '../modes.ts';
 
 /** What a member declares when it joins. */
 export interface MemberSpec {
@@ -17,7 +20,7 @@ export interface MemberSpec {
 export interface MemberSelection {
   /** The name of a contract that the member acts on. */
   readonly action?: string;
-  /** Member names. */
+  /** Names of members, clusters or sectors. */
   readonly members?: readonly string[];
   /** Labels that the member must have, with these values. */
   readonly labels?: Readonly<Record<string, string>>;
@@ -35,6 +38,16 @@ export interface MemberInfo {
   readonly labels: Readonly<Record<string, string>>;
   /** A quarantined member is not invited until it is healed. */
   readonly state: 'active' | 'quarantined';
+  /** Why it is quarantined. */
+  readonly reason?: string;
+  /** The conflict for which it is quarantined. */
+  readonly conflict?: MemberConflict;
+  /** The name of its cluster. */
+  readonly cluster: string;
+  /** Whether it leads its cluster. */
+  readonly role: 'lead' | 'member';
+  /** The stricter of its cluster's breaker and its sector's. */
+  readonly breaker: BreakerState;
   /** The one-way delay from the root. */
   readonly delayMs: number;
   /** The measured duration of its slowest `prepare`; null before its first operation. */
@@ -47,6 +60,82 @@ export interface MemberInfo {
   readonly clockOffsetMs: number;
   /** The most by which `clockOffsetMs` can be wrong. */
   readonly clockBoundMs: number;
+}
+
+/** A member's report that an action contradicts its own state. */
+export interface MemberConflict {
+  /** The member's name. */
+  readonly member: string;
+  /** The name of its sector. */
+  readonly sector: string;
+  /** The kind of conflict. */
+  readonly type: ConflictType;
+  /** The member's description of it. */
+  readonly detail: string;
+  /** The id of the operation. */
+  readonly operation: string;
+  /** When it was reported, in milliseconds since the epoch on its node's clock. */
+  readonly at: number;
+  /** From 1 (low) to 4 (critical), by its type. */
+  readonly priority: number;
+}
+
+/** The health of the members of one node. */
+export interface SectorHealthReport {
+  /** `sector/<node>`, or `sector/local` in an embedded fleet. */
+  readonly name: string;
+  /** If false, `members` is its last known size. */
+  readonly reachable: boolean;
+  /** Its members, including the lost ones. */
+  readonly members: number;
+  /** Those that are connected, not quarantined, and not behind an open breaker. */
+  readonly active: number;
+  /** Those that are quarantined. */
+  readonly quarantined: number;
+  /** Those that vanished without leaving in the last ten minutes. */
+  readonly lost: number;
+  /** The number of its clusters. */
+  readonly clusters: number;
+  /** The state of the sector's own breaker. */
+  readonly breaker: 'closed' | 'open' | 'half-open';
+  /** The clusters whose breaker is open or half-open. */
+  readonly trippedClusters: readonly string[];
+}
+
+export type SectorCounts = Pick<SectorHealthReport, 'members' | 'active' | 'breaker'>;
+
+/** The health of a fleet's acting agents and joined members. */
+export interface MeshHealth {
+  /** Follows from the share of active members, and limits the actions that have a `priority`. */
+  readonly mode: Mode;
+  /** The members of all sectors. */
+  readonly members: number;
+  /** The active members of all sectors. */
+  readonly active: number;
+  /** Open while the breakers of more than a tenth of the sectors are, and of at least two. */
+  readonly breaker: 'closed' | 'open';
+  /** Ordered by name. */
+  readonly sectors: readonly SectorHealthReport[];
+  /** The conflicts that have not been healed, the most urgent first. */
+  readonly conflicts: readonly MemberConflict[];
+}
+
+/** Lists the selected members. With `heal` or `quarantine`, it changes their state and lists those that changed. */
+export interface SurveyRequest {
+  readonly type: 'survey';
+  readonly query: number;
+  readonly selection: MemberSelection;
+  readonly heal: boolean;
+  readonly quarantine?: boolean;
+  /** Adds the sectors' health, and lists only the members with a conflict. */
+  readonly health?: boolean;
+}
+
+export interface SurveyAnswer {
+  readonly type: 'members';
+  readonly query: number;
+  readonly members: readonly MemberInfo[];
+  readonly sectors?: readonly SectorHealthReport[] | undefined;
 }
 
 /** An operation as it is asked for. The caller has validated it. */
@@ -65,6 +154,11 @@ export interface ActRequest extends MemberSelection {
   readonly timeoutMs?: number;
   /** Time allowed for stalls, on top of the measured delays. Default 100. */
   readonly marginMs?: number;
+  /** From 0 to 3. Breakers and degraded modes apply only if it is given. */
+  readonly priority?: number;
+  readonly approvedBy?: string;
+  /** `exceptions`: sectors only count the members that followed the decision in time. */
+  readonly outcomes?: 'all' | 'exceptions';
 }
 
 /**
@@ -83,6 +177,8 @@ export interface MemberResult {
   readonly outcome: MemberOutcome;
   /** Why it did not commit. */
   readonly reason?: string;
+  /** The kind of conflict that it reported. */
+  readonly conflict?: ConflictType;
   /** How long `prepare` took, if it succeeded. */
   readonly prepareMs?: number;
   /** How long after T `commit` was called, on the member's corrected clock. */
@@ -151,6 +247,9 @@ export interface BeginRecord {
   readonly absent: readonly string[];
   readonly quarantined: number;
   readonly unreachable: readonly string[];
+  readonly outcomes?: 'all' | 'exceptions';
+  /** What another root needs to decide. Without it, that root aborts the operation. */
+  readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy'> & { readonly askedAt: number };
 }
 
 /** Stored before anyone hears it. */

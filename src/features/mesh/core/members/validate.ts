@@ -1,5 +1,6 @@
 /** Checks what a member host sends, because any local process may connect as one. */
 import { isPlainObject } from '../../../../core/kernel/index.ts';
+import { STRATEGY } from '../conflicts.ts';
 import type { Frame, HostToSector } from './messages.ts';
 
 type Check = (value: unknown) => boolean;
@@ -55,6 +56,7 @@ const RESULT = shape({
   name: text,
   outcome: oneOf('committed', 'aborted', 'missed', 'failed', 'unknown'),
   reason: optional(text),
+  conflict: oneOf(undefined, ...Object.keys(STRATEGY)),
   fault: oneOf(undefined, 'threw', 'hung'),
   prepareMs: optional(duration),
   lateMs: optional(time),

@@ -1,0 +1,106 @@
+/**
+ * The clusters of one sector, their leads, and their circuit breakers. A cluster holds members of one host, because those tend to fail
+ * together.
+ */
+import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
+import { CLUSTER, opens, SECTOR } from '../breakers.ts';
+import { SHAPE } from '../topology.ts';
+
+interface ClusterMember {
+  readonly cluster: Cluster;
+  readonly faults: number;
+  readonly quarantine: object | null;
+}
+
+/** A cluster or a sector. */
+export class FailureDomain {
+  readonly name: string;
+  readonly #rules: typeof CLUSTER;
+  /** Made at the first fault. */
+  #breaker: CircuitBreaker | null = null;
+
+  constructor(name: string, rules: typeof CLUSTER) {
+    this.name = name;
+    this.#rules = rules;
+  }
+
+  state(now: number): BreakerState {
+    return this.#breaker?.state(Math.floor(now)) ?? 'closed';
+  }
+
+  /** Counts the calls of one operation. True if that opens a closed breaker. */
+  record(calls: readonly { readonly isFault: boolean }[], now: number): boolean {
+    const failed = calls.filter(({ isFault }) => isFault).length;
+    if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
+    // One good probe closes the breaker, so it must not hide a bad one of the same operation.
+    const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
+    return opens(this.#breaker, succeeded, failed, Math.floor(now));
+  }
+
+  reset(): void {
+    this.#breaker = null;
+  }
+}
+
+export class Cluster extends FailureDomain {
+  readonly members: ClusterMember[] = [];
+}
+
+/** The member with the fewest recent faults that is not quarantined; among equals, the first. */
+export function electLead<T extends ClusterMember>(members: readonly T[]): T | undefined {
+  let lead: T | undefined;
+  for (const member of members) if (member.quarantine === null && member.faults < (lead?.faults ?? Infinity)) lead = member;
+  return lead;
+}
+
+export class Clusters {
+  readonly sector: FailureDomain;
+  readonly #node: string;
+  readonly #byHost = new Map<string, Cluster[]>();
+  #serial = 0;
+
+  constructor(node: string) {
+    this.#node = node;
+    this.sector = new FailureDomain(`sector/${node}`, SECTOR);
+  }
+
+  all(): Cluster[] {
+    return [...this.#byHost.values()].flat();
+  }
+
+  /** The cluster that the host's next member joins. */
+  vacancy(host: string): Cluster {
+    const clusters = this.#byHost.get(host) ?? [];
+    this.#byHost.set(host, clusters);
+    if ((clusters.at(-1)?.members.length ?? Infinity) >= SHAPE.agentsPerCluster)
+      clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, CLUSTER));
+    return clusters.at(-1)!;
+  }
+
+  remove(host: string, member: ClusterMember): void {
+    const [{ members }, clusters] = [member.cluster, this.#byHost.get(host)!];
+    members.splice(members.indexOf(member), 1);
+    if (members.length === 0) clusters.splice(clusters.indexOf(member.cluster), 1);
+    if (clusters.length === 0) this.#byHost.delete(host);
+  }
+
+  /** The stricter of the cluster's breaker and the sector's. */
+  breaker(cluster: Cluster, now: number): BreakerState {
+    const [own, sector] = [cluster.state(now), this.sector.state(now)];
+    return own === 'closed' || sector === 'open' ? sector : own;
+  }
+
+  /** Those that the breakers let through. Behind a half-open breaker, the lead probes for its cluster. */
+  admit<T extends ClusterMember>(members: readonly T[], now: number): T[] {
+    return [...Map.groupBy(members, ({ cluster }) => cluster)].flatMap(([cluster, selected]) => {
+      const state = this.breaker(cluster, now);
+      return state === 'closed' ? selected : state === 'open' ? [] : (electLead(selected) ?? []);
+    });
+  }
+
+  /** Counts the calls of one operation, and returns the names of the breakers that this opens. */
+  record(calls: readonly { readonly cluster: Cluster; readonly isFault: boolean }[], now: number): string[] {
+    const domains = [...Map.groupBy(calls, ({ cluster }) => cluster), [this.sector, calls] as const];
+    return domains.filter(([domain, own]) => domain.record(own, now)).map(([{ name }]) => name);
+  }
+}

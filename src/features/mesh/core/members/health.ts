@@ -1,0 +1,72 @@
+/** The health of the whole mesh, computed from its sectors' counts, and the operations that it admits. */
+import { isMeshOpen } from '../breakers.ts';
+import { allowedIn, modeOf, RESTRICTIONS } from '../modes.ts';
+import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from './types.ts';
+
+/** How long members that vanished without leaving count against the mesh's health. */
+export const LOST_MS = 600_000;
+const CRITICAL = 3;
+
+export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, 'sectors' | 'conflicts'> {
+  const members = sectors.reduce((sum, sector) => sum + sector.members, 0);
+  const active = sectors.reduce((sum, sector) => sum + sector.active, 0);
+  const isOpen = isMeshOpen(sectors.filter(({ breaker }) => breaker === 'open').length, sectors.length);
+  return { mode: modeOf(members === 0 ? 1 : active / members), members, active, breaker: isOpen ? 'open' : 'closed' };
+}
+
+/** Why the operation may not start, or null. An operation without a priority always may. */
+export function admissionRefusal(request: ActRequest, invited: number, sectors: readonly SectorCounts[]): string | null {
+  const { priority, approvedBy = null, members, labels = {} } = request;
+  if (priority === undefined) return null;
+  const { mode, breaker } = meshHealth(sectors);
+  if (breaker === 'open' && priority < CRITICAL)
+    return `the mesh's breaker is open: use priority ${CRITICAL}, or heal its sectors`;
+  const isMeshWide = members === undefined && Object.keys(labels).length === 0;
+  const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
+  if (allowed.ok) return null;
+  // An action is for an instant, so it is not queued.
+  const { queuesBelow } = RESTRICTIONS[mode];
+  if (priority < queuesBelow) return `the mesh is in mode ${mode}: priority ${priority} is too low; use at least ${queuesBelow}`;
+  return allowed.why.replace('--yes', 'approvedBy, or --yes');
+}
+
+/** The last known size of each sector. Coordinators keep a copy, from which a new root learns what was lost with the old one. */
+export class Census {
+  readonly #sizes = new Map<string, { readonly members: number; forgetAt: number }>();
+  #hasChanged = false;
+
+  /** `known`: the copy that the node has from an earlier root. */
+  hear(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
+    for (const [other, size] of known)
+      if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
+    this.#sizes.set(node, { members, forgetAt: Infinity });
+    this.#hasChanged = true;
+  }
+
+  disconnect(node: string, now: number): void {
+    const size = this.#sizes.get(node);
+    if (size !== undefined) size.forgetAt = now + LOST_MS;
+  }
+
+  /** Stops counting the disconnected sectors among these targets, or all of them. */
+  heal(targets: readonly string[] | undefined): void {
+    for (const [node, size] of this.#sizes)
+      if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) size.forgetAt = -Infinity;
+  }
+
+  /** The sizes, if they have changed since the last call. */
+  poll(now: number): [string, number][] | null {
+    for (const [node, { forgetAt }] of this.#sizes) if (now >= forgetAt) this.#hasChanged = this.#sizes.delete(node);
+    if (!this.#hasChanged) return null;
+    this.#hasChanged = false;
+    return Array.from(this.#sizes, ([node, { members }]) => [node, members]);
+  }
+
+  /** The sectors with members that have not answered. */
+  unreachable(hasAnswered: (node: string) => boolean): SectorHealthReport[] {
+    const none = { reachable: false, active: 0, quarantined: 0, clusters: 0, breaker: 'closed', trippedClusters: [] } as const;
+    return [...this.#sizes]
+      .filter(([node, { members }]) => members > 0 && !hasAnswered(node))
+      .map(([node, { members }]) => ({ name: `sector/${node}`, members, lost: members, ...none }));
+  }
+}

@@ -1,0 +1,98 @@
+import { expect, it } from 'vitest';
+import { meshHealth } from '../../../../src/features/mesh/core/index.ts';
+import { World } from './world.ts';
+
+/** One host on each node. Every member has its own `does`, through which a test breaks it. */
+function mesh(sizes: Record<string, number>) {
+  const [world, members, hosts] = [new World(), {}, {}];
+  world.startRoot();
+  for (const [node, length] of Object.entries(sizes)) {
+    world.startNode(node);
+    members[node] = Array.from({ length }, (_, i) => ({ name: `${node}${i}`, does: {} }));
+    hosts[node] = world.startHost(node, members[node]);
+  }
+  world.run(3_000);
+  const status = () => {
+    world.nodes.get('a').input({ type: 'survey', query: 0, selection: {}, heal: false, health: true });
+    const { sectors, members: conflicted } = world.answer(({ type }) => type === 'members');
+    return { ...meshHealth(sectors), sectors, conflicted };
+  };
+  return { world, members, hosts, status };
+}
+
+const names = (members) => members.map(({ name }) => name);
+const set = (members, does) => members.forEach((member) => Object.assign(member.does, does));
+
+it('a failing cluster is skipped, probed through its healthiest member, and invited again', () => {
+  const { world, members, status } = mesh({ a: 10, b: 290 });
+  const leads = () => names(world.survey('b', { members: ['sector/a'] }).filter(({ role }) => role === 'lead'));
+  const invitedOnA = () => names(world.act('b', { priority: 1 }).members.filter(({ node }) => node === 'a'));
+  expect(leads()).toEqual(['a0']);
+  set(members.a.slice(0, 4), { commit: 'throw' });
+  world.act('b');
+  expect(leads()).toEqual(['a4']);
+  expect(status().sectors).toMatchObject([{ active: 0, trippedClusters: ['cluster/a/1'] }, { clusters: 10 }]);
+  expect(world.act('b', { priority: 1 }).counts).toMatchObject({ committed: 290, quarantined: 10 });
+  expect(world.act('b').counts).toMatchObject({ invited: 300, committed: 296 });
+  set(members.a, { commit: 'throw' });
+  world.run(30_000);
+  expect([invitedOnA(), invitedOnA()]).toEqual([['a4'], []]);
+  set(members.a, { commit: undefined });
+  world.run(60_000);
+  expect([invitedOnA(), invitedOnA()]).toEqual([['a5'], names(members.a)]);
+});
+
+it('two failing sectors open the breaker of the mesh, until one is healed', () => {
+  const { world, members, status } = mesh({ a: 100, b: 100, c: 400 });
+  set([...members.a, ...members.b], { commit: 'throw' });
+  world.act('a');
+  expect(status()).toMatchObject({ breaker: 'open', mode: 'DEGRADED_MODERATE' });
+  expect(world.act('a', { priority: 2 }).reason).toContain("the mesh's breaker is open");
+  expect(world.act('a', { priority: 3 }).counts.committed).toBe(400);
+  world.survey('c', { members: ['sector/a'] }, true);
+  expect(status()).toMatchObject({ breaker: 'closed', active: 500 });
+});
+
+it('a conflict quarantines its member at once, and opens no breaker', () => {
+  const { world, members, status } = mesh({ a: 30, b: 10 });
+  set(members.b, { prepare: 'throw', conflict: 'HASH_MISMATCH' });
+  const { id, counts } = world.act('a', { quorum: 0.5 });
+  expect(counts).toMatchObject({ committed: 30, failed: 10 });
+  expect(status().conflicted[0].conflict).toMatchObject({ member: 'b0', operation: id, priority: 4 });
+  expect(status().sectors[1]).toMatchObject({ quarantined: 10, trippedClusters: [] });
+  expect(world.survey('a', { members: ['cluster/b/1'] }, true)).toHaveLength(10);
+  expect(status().conflicted).toEqual([]);
+});
+
+it.each(['host', 'node', 'node and root'])('a lost %s degrades the mesh for operations with a priority', (lost) => {
+  const { world, hosts, status } = mesh({ a: 4, b: 6 });
+  (lost === 'host' ? hosts.b : world.nodes.get('b')).isAlive = false;
+  world.announceNodes();
+  if (lost === 'node and root') {
+    world.root.isAlive = false;
+    world.startRoot();
+  }
+  world.run(15_000);
+  expect(status()).toMatchObject({ mode: 'DEGRADED_SEVERE', sectors: [{ lost: 0 }, { lost: 6 }] });
+  expect(world.act('a', { priority: 3 }).reason).toContain('needs approval');
+  expect(world.calls).toEqual([]);
+  expect(world.act('a', { priority: 3, approvedBy: 'ops' }).reason).toBe('4 of 4 members prepared; approved by ops');
+  expect(world.act('a').counts.committed).toBe(4);
+  if (lost === 'node') world.survey('a', { members: ['sector/b'] }, true);
+  else world.run(600_000);
+  expect(status()).toMatchObject({ mode: 'FULL', members: 4 });
+});
+
+it('with only the exceptions listed, the counts stay exact and the traffic to the root does not grow with the members', () => {
+  const [few, many] = [30, 1500].map((size) => {
+    const { world, members } = mesh({ a: size, b: size });
+    set([members.b[7]], { commit: 'throw' });
+    const before = world.bytesToRoot;
+    const result = world.act('a', { outcomes: 'exceptions' });
+    const bytes = world.bytesToRoot - before;
+    expect(names(result.members)).toEqual(['b7']);
+    expect(result).toMatchObject({ counts: world.act('a').counts, unreachable: [] });
+    return bytes;
+  });
+  expect(many).toBeLessThan(1.2 * few);
+});
