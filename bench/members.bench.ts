@@ -15,7 +15,7 @@ import { type Relay, startRelay } from './members/relay.ts';
 import type { NodeSettings, Workload } from './members/workload.ts';
 import { startNats, startPostgres } from './peers/servers.ts';
 
-const MEMBERS = 30_000;
+const MEMBERS = Number(process.env.BENCH_MEMBERS ?? 30_000);
 const LINKS = [
   { delayMs: 5, offsetMs: 1700 },
   { delayMs: 25, offsetMs: -40 },
@@ -27,12 +27,13 @@ const LINKS = [
 const jitterOf = (delayMs: number): number => 2 + delayMs / 20;
 const LINK_MS_MAX = Math.max(...LINKS.map(({ delayMs }) => delayMs + jitterOf(delayMs)));
 const [WINDOW_MS, MARGIN_MS, QUORUM] = [50, 100, 0.99];
-const [WARM_UPS, ROUNDS] = [2, 5];
+const [WARM_UPS, ROUNDS, BASELINE_ROUNDS] = [2, 5, 3];
 const SETTLE_MS = 5000; // for the pings that measure the clocks
 
 interface Cluster {
   readonly root: ChildProcess;
   readonly nodes: readonly ChildProcess[];
+  readonly relays: readonly Relay[];
 }
 
 interface Round {
@@ -45,32 +46,47 @@ interface Round {
   readonly waitingMs: number;
 }
 
+interface ActRound extends Round {
+  /** The mean traffic between the root and one sector, with pings and NATS framing. */
+  readonly sectorBytes: number;
+}
+
+interface Comparison {
+  readonly skein: ActRound[];
+  readonly receipt: Round[];
+  readonly fixed: Round[];
+}
+
 export default async function membersBench(): Promise<readonly Measurement[]> {
   compiled();
   const { PREPARE_MS_MAX } = await import('./members/workload.ts');
-  const few = await withCluster(2, idleBytes);
+  const few = await withCluster(2, async (cluster) => ({
+    traffic: (await act(cluster, 'instant', 'exceptions')).sectorBytes,
+    heap: await idleBytes(cluster),
+  }));
   return withCluster(MEMBERS / LINKS.length, async (cluster) => {
-    const compare = async (workload: Workload): Promise<Record<'skein' | 'receipt' | 'fixed', Round>[]> => {
+    const compare = async (workload: Workload): Promise<Comparison> => {
       const safeMs = LINK_MS_MAX + PREPARE_MS_MAX[workload] + MARGIN_MS;
       for (let round = 0; round < WARM_UPS; round++) await act(cluster, workload);
-      const rounds = [];
-      for (let round = 0; round < ROUNDS; round++)
-        rounds.push({
-          skein: await act(cluster, workload),
-          receipt: await broadcast(cluster, workload, null, safeMs),
-          fixed: await broadcast(cluster, workload, safeMs, safeMs),
-        });
+      const rounds: Comparison = { skein: [], receipt: [], fixed: [] };
+      for (let round = 0; round < ROUNDS; round++) {
+        rounds.skein.push(await act(cluster, workload));
+        if (round >= BASELINE_ROUNDS) continue;
+        rounds.receipt.push(await broadcast(cluster, workload, null, safeMs));
+        rounds.fixed.push(await broadcast(cluster, workload, safeMs, safeMs));
+      }
       return rounds;
     };
-    const bytes = ((await idleBytes(cluster)) - few) / (MEMBERS - 2 * LINKS.length);
     const [instant, mixed] = [await compare('instant'), await compare('mixed')];
+    const summarized = await act(cluster, 'instant', 'exceptions');
+    const bytes = ((await idleBytes(cluster)) - few.heap) / (MEMBERS - 2 * LINKS.length);
     const names = { receipt: 'act on receipt', fixed: 'fixed safe T' };
     const row = (name: string, rounds: typeof mixed, key: keyof Round, baseline: keyof typeof names): Measurement => ({
       name,
       unit: key === 'inside' ? '%' : 'ms',
       better: key === 'inside' ? 'higher' : 'lower',
-      samples: rounds.map((one) => one.skein[key]),
-      baseline: { name: names[baseline], samples: rounds.map((one) => one[baseline][key]) },
+      samples: rounds.skein.map((one) => one[key]),
+      baseline: { name: names[baseline], samples: rounds[baseline].map((one) => one[key]) },
     });
     const rows = (label: string, rounds: typeof mixed): Measurement[] => [
       { ...row(`${label}: spread of action times, p1 to p99`, rounds, 'spreadMs', 'receipt'), target: { ratio: 0.1 } },
@@ -81,6 +97,25 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
     return [
       ...rows('Prepared in 20 ms to 3 s', mixed),
       ...rows('Prepared at once', instant),
+      {
+        name: 'Members inside the window in the worst round',
+        unit: '%',
+        better: 'higher',
+        samples: [Math.min(...[...instant.skein, ...mixed.skein, summarized].map(({ inside }) => inside))],
+        target: { value: 99 },
+      },
+      {
+        name: "Root's traffic per sector and action, listing exceptions",
+        unit: 'B',
+        samples: [summarized.sectorBytes],
+        baseline: { name: '2 members per sector', samples: [few.traffic] },
+        target: { ratio: 1.5 },
+      },
+      {
+        name: "Root's traffic per sector and action, listing all members",
+        unit: 'B',
+        samples: instant.skein.map(({ sectorBytes }) => sectorBytes),
+      },
       { name: 'Memory of an idle member, on all nodes', unit: 'B', samples: [bytes], target: { value: 2000 } },
     ];
   });
@@ -116,7 +151,7 @@ async function withCluster<T>(members: number, use: (cluster: Cluster) => Promis
     );
     while ((await order(root, 'members')) < members * LINKS.length) await sleep(1000);
     await sleep(SETTLE_MS);
-    return await use({ root, nodes });
+    return await use({ root, nodes, relays });
   } finally {
     await Promise.all(children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')));
     for (const relay of relays) relay.close();
@@ -141,20 +176,22 @@ function order<K extends keyof Orders>(
   return replyOf(child) as Promise<Awaited<ReturnType<Orders[K]>>>;
 }
 
-/** After one operation, so that what members keep of it counts. */
+/** Measured after operations, so that what members keep of it counts. */
 async function idleBytes(cluster: Cluster): Promise<number> {
-  await act(cluster, 'instant');
-  await sleep(SETTLE_MS);
+  await sleep(2 * LINK_MS_MAX); // until the root's release has arrived
   const sizes = await Promise.all([cluster.root, ...cluster.nodes].map((node) => order(node, 'heapBytes')));
   return sizes.reduce((sum, size) => sum + size);
 }
 
-async function act(cluster: Cluster, workload: Workload): Promise<Round> {
-  const options = { quorum: QUORUM, windowMs: WINDOW_MS, marginMs: MARGIN_MS };
+async function act(cluster: Cluster, workload: Workload, outcomes: 'all' | 'exceptions' = 'all'): Promise<ActRound> {
+  const options = { quorum: QUORUM, windowMs: WINDOW_MS, marginMs: MARGIN_MS, outcomes };
+  const carried = (): number => cluster.relays.reduce((sum, relay) => sum + relay.bytes(), 0);
+  const before = carried();
   const { sentAt, at, committed } = await order(cluster.root, 'act', { workload, options });
+  const sectorBytes = Math.round((carried() - before) / LINKS.length);
   const round = await roundOf(cluster, sentAt, at);
   if (round.acted !== committed) throw new Error(`${committed} commits were reported, but ${round.acted} members acted`);
-  return round;
+  return { ...round, sectorBytes };
 }
 
 async function broadcast(cluster: Cluster, workload: Workload, leadMs: number | null, safeMs: number): Promise<Round> {

@@ -119,6 +119,37 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(committed(await waiting)).toEqual(['gateway@a', 'gateway@b']);
   });
 
+  it('finishes under a new root, and shows, quarantines and heals the members of another node', async () => {
+    const cluster = await create();
+    const [started, gate] = [Promise.withResolvers(), Promise.withResolvers()];
+    const prepare = ({ to }, ctx) => (to === 'stale' ? ctx.conflict('already newer') : (started.resolve(), gate.promise));
+    const { definition, commits } = edge({ prepare });
+    const root = await cluster.open(definition, { node: 'a' });
+    const { mesh } = await cluster.open(definition, { node: 'b' });
+    await cluster.open(definition, { node: 'c' });
+    await until(async () => (await mesh.members()).length === 3);
+    expect(await root.metrics()).toContain('skein_cluster_mesh_root 1');
+    const acting = mesh.act(
+      Switch,
+      { to: 'green' },
+      { members: ['sector/b', 'sector/c'], outcomes: 'exceptions', marginMs: 2000 },
+    );
+    await started.promise;
+    await root.close();
+    gate.resolve();
+    const { decision, counts } = await acting;
+    expect([decision, counts.prepared, counts.committed]).toEqual(['commit', 2, commits.length]);
+
+    await mesh.act(Switch, { to: 'stale' }, { members: ['sector/c'] });
+    expect(await mesh.quarantine(['sector/b', 'sector/c'])).toEqual(['gateway@b']);
+    expect(await mesh.status()).toMatchObject({
+      mode: 'EMERGENCY',
+      conflicts: [{ member: 'gateway@c', detail: 'already newer' }],
+    });
+    expect(await mesh.heal()).toEqual(['gateway@b', 'gateway@c']);
+    expect(await mesh.status()).toMatchObject({ active: 2, conflicts: [] });
+  });
+
   it('commits nothing on a node that loses its lease before T', async () => {
     const cluster = await create({ leaseMs: 2000 });
     const url = new URL(cluster.store);

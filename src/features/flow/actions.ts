@@ -12,6 +12,14 @@ export interface ActionContext {
   readonly idempotencyKey: string;
   /** The target time in milliseconds since the epoch, on this process's clock. Null until it has been chosen. */
   readonly at: number | null;
+  /**
+   * Throws, to report that the action contradicts the member's own state. The member is quarantined until it is healed, and
+   * `mesh.status()` lists the conflict. The default type is `DATA_CONTRADICTION`.
+   */
+  readonly conflict: (
+    detail: string,
+    type?: 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH',
+  ) => never;
   /** Aborted when the member will not commit, and when its time is up. */
   readonly signal: AbortSignal;
   /** Counts tokens and cost against the fleet's budget, and against those of the handler that asked, if one did. */

@@ -3,7 +3,7 @@ import type { GatherOptions } from '../../platform/gather-types.ts';
 
 /** Chooses among the members that handle a contract. Default: all of them. */
 export interface MemberSelector {
-  /** Only these members. The name of an agent stands for all of its instances. */
+  /** Only these members. The name of an agent stands for its instances; `act` also takes names of sectors and clusters. */
   readonly members?: readonly string[];
   /** Only members with all of these labels. A member has its own and those of its node. */
   readonly labels?: Readonly<Record<string, string>>;
@@ -23,6 +23,12 @@ export interface ActOptions extends MemberSelector {
   readonly marginMs?: number;
   /** In a cluster, only the members of one node, which then needs no root: this node, or the one that a client asks. Default: false. */
   readonly local?: boolean;
+  /** From 0 (background) to 3 (critical). With it, the action obeys circuit breakers and degraded modes. Default: it ignores both. */
+  readonly priority?: 0 | 1 | 2 | 3;
+  /** Who confirmed the action, as a severely degraded mesh requires. It is recorded with the decision, and not verified. */
+  readonly approvedBy?: string;
+  /** With `exceptions`, the result lists only the members that did not follow the decision in time. Default: `all`. */
+  readonly outcomes?: 'all' | 'exceptions';
   /** A repeated key returns the result of the first operation, and nothing runs again. */
   readonly idempotencyKey?: string;
   /** Aborts the operation if it has not been decided yet, and rejects the call with the signal's reason. */
@@ -71,7 +77,7 @@ export interface ActCounts {
   readonly failed: number;
   /** Those whose report was lost, or whose `commit` did not return. They may have committed. */
   readonly unknown: number;
-  /** The members that matched, but were not invited because they are quarantined. */
+  /** The members that matched, but were not invited because they are quarantined or behind a circuit breaker. */
   readonly quarantined: number;
 }
 
@@ -89,12 +95,14 @@ export interface MemberOutcome {
   readonly clockBoundMs?: number;
   /** How many milliseconds its `prepare` took, if it succeeded. */
   readonly prepareMs?: number;
+  /** The type of the conflict that it reported with `ctx.conflict`. */
+  readonly conflict?: 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH';
   /** Why it did not commit. */
   readonly reason?: string;
 }
 
 /** The options of a cascade. Those of an action apply to each phase; `quorum` and `windowMs` replace the strategy's own. */
-export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local'> {
+export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outcomes'> {
   /**
    * `wave`: one member of each sector, then one of each cluster, then the rest; it stops at a phase that misses its quorum. `parallel`: all at
    * once. `priority-first`: by impedance class, and it always continues. Default: `wave`.

@@ -4,7 +4,7 @@ import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from 
 import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { ActRequest } from '../../mesh/core/index.ts';
+import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../abort.ts';
 import type { GatherMethod } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';
@@ -20,6 +20,8 @@ export type MeshRequest = { readonly op: 'mesh' } & (
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   | { readonly do: 'members' }
+  | { readonly do: 'status' }
+  | { readonly do: 'quarantine'; readonly members: readonly string[] }
   | { readonly do: 'heal'; readonly members?: readonly string[] | undefined }
 );
 
@@ -42,10 +44,13 @@ export const ACT_RULES: OptionRules<ActOptions> = {
   timeoutMs: is.number(1, TIMER_MS_MAX),
   marginMs: is.number(0, TIMER_MS_MAX),
   local: is.boolean,
+  priority: is.integer(0, 3),
+  approvedBy: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
+  outcomes: is.oneOf('all', 'exceptions'),
   idempotencyKey: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
 };
-const { at: _at, local: _local, ...PHASE_RULES } = ACT_RULES;
+const { at: _at, local: _local, outcomes: _outcomes, ...PHASE_RULES } = ACT_RULES;
 export const CASCADE_RULES: OptionRules<CascadeOptions> = {
   ...PHASE_RULES,
   strategy: is.oneOf('wave', 'parallel', 'priority-first'),
@@ -105,6 +110,11 @@ export function meshOver(
       return act(type, null, payload, options);
     },
     members: () => send({ op: 'mesh', do: 'members' }) as Promise<readonly MeshMember[]>,
+    status: () => send({ op: 'mesh', do: 'status' }) as Promise<MeshHealth>,
+    async quarantine(members) {
+      checkArgument('quarantine', 'members', members, someNames);
+      return (await send({ op: 'mesh', do: 'quarantine', members })) as readonly string[];
+    },
     async heal(members) {
       checkArgument('heal', 'members', members, is.optional(someNames));
       return (await send({ op: 'mesh', do: 'heal', members })) as readonly string[];

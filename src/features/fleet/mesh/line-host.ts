@@ -61,14 +61,15 @@ export class LineHost {
     const handle = (input: HostInput): void => this.#driver.handle(input);
     if (step === 'prepare') {
       if (line.type === 'prepared') handle({ type: 'prepared', run, name });
-      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error) });
+      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error), conflict: line.conflict });
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;
       const calledAt = 'at' in line ? line.at - wallSkew(clock) : clock();
       told!.delete(name);
       if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
-      else if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error), calledAt });
+      else if (line.type === 'failed')
+        handle({ type: 'threw', run, name, reason: brief(line.error), calledAt, conflict: line.conflict });
       else if (line.type === 'aborted')
         handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
       else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });

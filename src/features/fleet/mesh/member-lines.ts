@@ -9,7 +9,7 @@ import {
   type OptionRules,
 } from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/agent.ts';
-import type { Frame } from '../../mesh/core/index.ts';
+import type { ConflictType, Frame } from '../../mesh/core/index.ts';
 
 /** The version of what `joinMesh` and a node exchange. */
 export const FRAMES_VERSION = 1;
@@ -28,7 +28,7 @@ export interface JoinLine {
 export type ReportLine = { readonly run: string; readonly member: string } & (
   | { readonly type: 'prepared' | 'aborted' | 'missed' }
   | { readonly type: 'committed'; readonly at: number }
-  | { readonly type: 'failed'; readonly error: string; readonly at?: number }
+  | { readonly type: 'failed'; readonly error: string; readonly at?: number; readonly conflict?: ConflictType }
 );
 
 export type ClientLine =
@@ -75,6 +75,13 @@ export const aContractType: OptionRule = is.matching(
   /^[a-z][a-z0-9-]*\.[a-z]+\.[a-z][a-z0-9-]*\.v\d{1,9}$/,
   'the type of a contract, such as app.intent.switch.v1',
 );
+export const aConflictType: OptionRule = is.oneOf(
+  'CONTEXT_DIVERGENCE',
+  'DATA_CONTRADICTION',
+  'TEMPORAL_PARADOX',
+  'CAPABILITY_MISMATCH',
+  'HASH_MISMATCH',
+);
 /** Also accepts none. */
 export const anyLabels: OptionRule = (value, name) =>
   isPlainObject(value) && Object.keys(value).length === 0 ? null : someLabels(value, name);
@@ -93,7 +100,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   aborted: report,
   missed: report,
   committed: { ...report, at: is.required(is.number(0, 1e15)) },
-  failed: { ...report, error: is.required(is.string), at: is.number(0, 1e15) },
+  failed: { ...report, error: is.required(is.string), at: is.number(0, 1e15), conflict: aConflictType },
   answer: { call: is.required(is.integer(0)), value: is.anything, error: is.string },
   spend: {
     id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),

@@ -13,7 +13,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
-import { Coordinator } from '../../mesh/core/index.ts';
+import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
@@ -39,6 +39,8 @@ export interface MeshNodeOptions {
   readonly telemetry: Telemetry;
 }
 
+type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
+
 interface OpenAct extends PromiseWithResolvers<ActResult> {
   readonly digest: string;
   isCancelled: boolean;
@@ -58,7 +60,7 @@ export class MeshNode implements Sector {
   readonly #agentHosts: AgentHost[] = [];
   readonly #connections = new Set<MemberConnection>();
   readonly #acts = new Map<string, OpenAct>();
-  readonly #surveys = new Map<number, PromiseWithResolvers<readonly protocol.MemberInfo[]>>();
+  readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
   /** The connection of each member that `answerers` has listed. */
   readonly #listed = new WeakMap<MeshMember, MemberConnection | undefined>();
   #veto: { readonly id: string; readonly of: Veto } | null = null;
@@ -153,13 +155,23 @@ export class MeshNode implements Sector {
   async members(): Promise<MeshMember[]> {
     const { definition, link } = this.#options;
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
-    const others = (await this.#survey({}, false)).map((info) => publicMember(info, link !== undefined));
+    const others = (await this.#survey({})).members.map((info) => publicMember(info, link !== undefined));
     return [...handling, ...others].toSorted(byName);
   }
 
-  async heal(names: readonly string[] | undefined): Promise<string[]> {
-    const healed = await this.#survey(names === undefined ? {} : { members: await this.#expand(names, false) }, true);
-    return healed.map(({ name }) => name).toSorted();
+  /** Resolves with the names of the members whose state has changed. */
+  async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
+    const selection = names === undefined ? {} : { members: await this.#expand(names, false) };
+    const { members } = await this.#survey(selection, { [how]: true });
+    return members.map(({ name }) => name).toSorted();
+  }
+
+  async status(): Promise<protocol.MeshHealth> {
+    const { members, sectors = [] } = await this.#survey({}, { health: true });
+    const conflicts = members
+      .flatMap(({ conflict }) => conflict ?? [])
+      .toSorted((a, b) => b.priority - a.priority || a.at - b.at);
+    return { ...meshHealth(sectors), sectors: sectors.toSorted(byName), conflicts };
   }
 
   readonly answerers: Answerers = {
@@ -195,6 +207,10 @@ export class MeshNode implements Sector {
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closed ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
+    if (this.#coordinator.hasRootLink()) {
+      this.#driver.handle({ type: 'retire' });
+      this.#driver.poll();
+    }
     this.#driver.close();
     for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closed);
     this.#acts.clear();
@@ -227,10 +243,12 @@ export class MeshNode implements Sector {
       case 'failed':
         return this.#endAct(effect.id)?.reject(errorOf(effect.failure, effect.message));
       case 'members':
-        this.#surveys.get(effect.query)?.resolve(effect.members);
+        this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
       case 'quarantined':
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
+      case 'tripped':
+        return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
       case 'store': {
         const { id } = effect;
         return void this.#store()
@@ -262,21 +280,21 @@ export class MeshNode implements Sector {
   }
 
   /** Without a root the coordinator would answer for this node alone, so this waits for one. */
-  async #survey(selection: protocol.MemberSelection, heal: boolean): Promise<readonly protocol.MemberInfo[]> {
+  async #survey(selection: protocol.MemberSelection, mode: SurveyMode = {}): Promise<protocol.SurveyAnswer> {
     const isWhole = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
     for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
       if (this.#closed !== null) throw this.#closed;
-      const found = isWhole() ? await this.#ask(selection, heal) : null;
+      const found = isWhole() ? await this.#ask(selection, mode) : null;
       if (found !== null && isWhole()) return found;
     }
     throw new TimeoutError(`the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`);
   }
 
-  async #ask(selection: protocol.MemberSelection, heal: boolean): Promise<readonly protocol.MemberInfo[]> {
+  async #ask(selection: protocol.MemberSelection, mode: SurveyMode): Promise<protocol.SurveyAnswer> {
     if (this.#closed !== null) throw this.#closed;
-    const [query, answer] = [++this.#count, Promise.withResolvers<readonly protocol.MemberInfo[]>()];
+    const [query, answer] = [++this.#count, Promise.withResolvers<protocol.SurveyAnswer>()];
     this.#surveys.set(query, answer);
-    this.#driver.handle({ type: 'survey', query, selection, heal });
+    this.#driver.handle({ type: 'survey', query, selection, heal: false, ...mode });
     return answer.promise;
   }
 
@@ -285,7 +303,7 @@ export class MeshNode implements Sector {
     const lists = names.map(async (name) => {
       if (!this.agents.includes(name)) return [name];
       const selection = { labels: { [AGENT_LABEL]: name } };
-      const found = local ? this.#coordinator.members(selection, this.clock()) : await this.#survey(selection, false);
+      const found = local ? this.#coordinator.members(selection, this.clock()) : (await this.#survey(selection)).members;
       return found.length === 0 ? [name] : found.map((one) => one.name);
     });
     return [...new Set((await Promise.all(lists)).flat())];

@@ -1,9 +1,10 @@
 /** Calls the `prepare`, `commit` and `abort` of members that share these functions, as a member host tells it to. */
-import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
+import { CancelledError, checkArgument, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
-import type { HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
+import type { ConflictType, HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
+import { aConflictType } from './member-lines.ts';
 import { forEachWithin } from './spin-limit.ts';
 import type { Spend } from '../../flow/core/index.ts';
 import { acceptSpend } from '../../flow/usage.ts';
@@ -37,6 +38,8 @@ export class Runner {
   readonly #runs = new Map<string, Run>();
   /** The calls of `abort` that have not ended. */
   readonly #aborting = new Set<Promise<void>>();
+  /** Each reports the commits of one batch that are being held back. */
+  readonly #releases = new Set<() => void>();
   #isClosed = false;
 
   constructor(options: RunnerOptions) {
@@ -56,12 +59,13 @@ export class Runner {
     });
     for (const { context } of seats) context.at = effect.at;
     if (effect.type === 'prepare') this.#prepare(run, seats);
-    else this.#commit(run, seats);
+    else this.#commit(run, seats, effect.quietUntil);
   }
 
   /** Aborts what is open. Resolves when the calls of `abort` that this starts have ended. */
   async close(reason: string): Promise<void> {
     this.#isClosed = true;
+    for (const release of this.#releases) release();
     for (const run of this.#runs.values()) this.#end(run, reason);
     await Promise.all(this.#aborting);
   }
@@ -75,13 +79,19 @@ export class Runner {
         const name = seat.member;
         [seat.state, seat.prepared] = isOk ? ['prepared', value] : ['ended', undefined];
         if (seat.abortReason !== null) return this.#abort([seat], seat.abortReason);
-        report(isOk ? { type: 'prepared', run, name } : { type: 'threw', run, name, reason: brief(messageOf(value)) });
+        report(isOk ? { type: 'prepared', run, name } : { type: 'threw', run, name, ...describeFailure(value) });
       },
     );
   }
 
-  #commit({ operation: { run }, payload }: Run, seats: readonly Seat[]): void {
+  #commit({ operation: { run }, payload }: Run, seats: readonly Seat[], quietUntil: number): void {
     const { handlers, report, clock } = this.#options;
+    const reportCommit = ({ member, calledAt }: Seat): void => report({ type: 'committed', run, name: member, calledAt });
+    const held: Seat[] = [];
+    const release = (): void => {
+      if (this.#releases.delete(release)) held.forEach(reportCommit);
+    };
+    this.#releases.add(release);
     this.#callEach(
       seats,
       (seat) => {
@@ -90,11 +100,15 @@ export class Runner {
         return handlers.commit(payload, seat.prepared, seat.context);
       },
       (seat, isOk, value) => {
-        const about = { run, name: seat.member, calledAt: seat.calledAt };
         seat.state = 'committed';
-        report(isOk ? { type: 'committed', ...about } : { type: 'threw', ...about, reason: brief(messageOf(value)) });
+        if (!isOk) report({ type: 'threw', run, name: seat.member, calledAt: seat.calledAt, ...describeFailure(value) });
+        else if (this.#releases.has(release)) held.push(seat);
+        else reportCommit(seat);
       },
     );
+    const quietMs = quietUntil - clock();
+    if (quietMs > 0) setTimeout(release, quietMs);
+    else release();
   }
 
   /** A member whose `prepare` still runs comes here again when that has ended. */
@@ -131,23 +145,26 @@ export class Runner {
     onEnd: (seat: Seat, isOk: boolean, value: unknown) => void,
   ): void {
     const { spinLimitMs } = this.#options;
-    const results = new Map<Seat, readonly [isOk: boolean, value: unknown]>();
+    const ended: Seat[] = [];
+    const values: unknown[] = [];
+    const errors = new Map<Seat, unknown>();
     const attempt = (seat: Seat): void => {
       try {
         const value = call(seat);
         const isAsync = typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
-        if (!isAsync) return void results.set(seat, [true, value]);
+        if (!isAsync) return void (values[ended.push(seat) - 1] = value);
         Promise.resolve(value).then(
           (settled) => onEnd(seat, true, settled),
           (error: unknown) => onEnd(seat, false, error),
         );
       } catch (error) {
-        results.set(seat, [false, error]);
+        errors.set(seat, error);
       }
     };
     const spun = `it blocked the process for more than ${spinLimitMs} ms (spinLimitMs), and was interrupted`;
-    forEachWithin(seats, spinLimitMs, attempt, (seat) => results.set(seat, [false, spun]));
-    for (const [seat, [isOk, value]] of results) onEnd(seat, isOk, value);
+    forEachWithin(seats, spinLimitMs, attempt, (seat) => errors.set(seat, spun));
+    ended.forEach((seat, index) => errors.has(seat) || onEnd(seat, true, values[index]));
+    for (const [seat, error] of errors) onEnd(seat, false, error);
   }
 
   #runOf(operation: HostOperation): Run {
@@ -183,6 +200,21 @@ export function frozen<T>(value: T): T {
 
 export function brief(reason: string): string {
   return reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}...`.toWellFormed() : reason.toWellFormed();
+}
+
+function describeFailure(error: unknown): { readonly reason: string; readonly conflict: ConflictType | undefined } {
+  return { reason: brief(messageOf(error)), conflict: conflicts.get(error as object) };
+}
+
+/** The errors that `ctx.conflict` has thrown. */
+const conflicts = new WeakMap<object, ConflictType>();
+
+function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'): never {
+  checkArgument('conflict', 'detail', detail, is.text);
+  checkArgument('conflict', 'type', type, aConflictType);
+  const error = new SkeinError('conflict', detail);
+  conflicts.set(error, type);
+  throw error;
 }
 
 /** One member in one operation. */
@@ -227,6 +259,10 @@ class Context implements ActionContext {
     this.member = seat.member;
     this.type = seat.run.operation.action;
     this.idempotencyKey = seat.run.operation.id;
+  }
+
+  get conflict(): ActionContext['conflict'] {
+    return throwConflict;
   }
 
   get signal(): AbortSignal {

@@ -84,7 +84,8 @@ export class MeshService implements HandlerMesh {
     if (asked.op === 'gather') return this.#gathers.answer(asked);
     const [node, accounts] = await Promise.all([this.#started(), this.#openAccounts()]);
     if (asked.do === 'members') return node.members();
-    if (asked.do === 'heal') return node.heal(asked.members);
+    if (asked.do === 'status') return node.status();
+    if (asked.do === 'heal' || asked.do === 'quarantine') return node.change(asked.do, asked.members);
     if (asked.do === 'cancel') {
       this.#admitting.get(asked.id)?.abort(new CancelledError('the action was cancelled before it started'));
       return node.cancel(asked.id);

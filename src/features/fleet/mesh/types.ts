@@ -1,5 +1,6 @@
 /** The public types of a fleet's mesh: its members, and the actions that they commit at a common time. */
 import type { Contract } from '../../../core/protocol/index.ts';
+import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather-method.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../../flow/mesh-types.ts';
 
@@ -26,8 +27,12 @@ export interface FleetMesh {
   readonly gather: GatherMethod;
   /** Every member, ordered by name. */
   members(): Promise<readonly MeshMember[]>;
-  /** Ends the quarantine of these members, or of all. Resolves with the names of those that were quarantined. */
+  /** Ends the quarantine of these members, clusters or sectors, or of all, and closes their breakers. Resolves with the members released. */
   heal(members?: readonly string[]): Promise<readonly string[]>;
+  /** Keeps these members, clusters or sectors out of new actions and gathers. Resolves with the members that this quarantines. */
+  quarantine(members: readonly string[]): Promise<readonly string[]>;
+  /** The mode of the mesh, the health of each sector, and the open conflicts. */
+  status(): Promise<MeshHealth>;
 }
 
 /** A member as `FleetMesh.members` lists it. A measurement is null until there is one. */
@@ -38,8 +43,18 @@ export interface MeshMember {
   readonly kind: 'agent' | 'joined';
   /** The node that it runs on or has joined through. Null in an embedded fleet, and for an agent that may run on any node. */
   readonly node: string | null;
-  /** A quarantined member has failed repeatedly, and is not invited until it is healed. */
+  /** A quarantined member is not invited until it is healed. */
   readonly state: 'up' | 'quarantined';
+  /** Why it is quarantined. */
+  readonly reason?: string;
+  /** Its sector, such as `sector/node1`. Like the next three fields, absent for an agent that handles messages. */
+  readonly sector?: string;
+  /** Its cluster of up to 30 members, such as `cluster/node1/4`. */
+  readonly cluster?: string;
+  /** The lead is the cluster's healthiest member, and probes for it while its breaker is half-open. */
+  readonly role?: 'lead' | 'member';
+  /** The stricter of its cluster's circuit breaker and its sector's. */
+  readonly breaker?: 'closed' | 'open' | 'half-open';
   /** Its own labels and those of its node. */
   readonly labels: Readonly<Record<string, string>>;
   /** The types of the contracts that it acts on. */

@@ -59,6 +59,18 @@ const ACT: Flags = {
   at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
   window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
   margin: { type: 'string', value: 'TIME', help: 'act: time allowed for stalls after the decision', default: '100ms' },
+  priority: {
+    ...DELIVERY['priority']!,
+    help: 'act: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
+    default: 'ignore them',
+  },
+  outcomes: {
+    type: 'string',
+    value: 'WHICH',
+    choices: ['all', 'exceptions'],
+    help: 'act: list `all` members, or only the `exceptions`',
+    default: 'all',
+  },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
 };
 
@@ -70,7 +82,7 @@ const GATHER: Flags = {
 /** The flags of each subcommand for a fleet's members. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
-  ['act', Object.keys({ ...FLEET, ...CALL, ...ACT })],
+  ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER })],
 ]);
 

@@ -16,6 +16,7 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 const SHOWN_MAX = 10;
 /** The reasons that the fleet gives for a member that a halt or a policy stopped. */
 const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy /;
+const REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 
 interface Call<Options> {
   readonly connection: FleetConnection;
@@ -45,6 +46,7 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const ok = result.decision === 'commit' && committed / invited >= quorum;
     const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, synthetic: false, ...result };
     emit(surface, json, document, (style) => actLines(result, style));
+    if (REFUSAL.test(result.reason)) return 3;
     return ok ? 0 : result.members.some(({ reason = '' }) => VETO.test(reason)) ? 3 : 1;
   });
 }
@@ -98,7 +100,14 @@ async function withCall<Options>(
     const interrupted = new AbortController();
     const forget = surface.onSignal(() => interrupted.abort());
     const { signal } = interrupted;
-    return run({ connection, type: type.value, data: data.value, options: { ...options.value, signal }, json }).finally(forget);
+    const approval = flags.on('yes') ? { approvedBy: surface.env['USER'] || 'operator' } : {};
+    return run({
+      connection,
+      type: type.value,
+      data: data.value,
+      options: { ...options.value, ...approval, signal },
+      json,
+    }).finally(forget);
   });
 }
 

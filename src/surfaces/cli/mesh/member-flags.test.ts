@@ -40,7 +40,7 @@ test('a flag that a subcommand would ignore is refused', () => {
   const lines = [
     'act --dry-run',
     'gather --at +1s',
-    'freeze --fleet shop',
+    'calibrate --fleet shop',
     'thaw --key x',
     'status --fleet shop',
     'up --agents 60',

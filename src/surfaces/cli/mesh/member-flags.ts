@@ -11,7 +11,7 @@ export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const own = MEMBER_COMMAND_FLAGS.get(action);
   // Commands of a numbered mesh have always accepted each other's flags.
   const others = own === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
-  const allowed = own ?? (action === 'status' ? MEMBER_COMMAND_FLAGS.get('members')! : []);
+  const allowed = own ?? ['yes', ...(['status', 'freeze', 'thaw'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : [])];
   const stray = others.find((name) => !allowed.includes(name) && isGiven(flags, name));
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');
 }
@@ -46,6 +46,8 @@ export function actOptions(flags: Parsed, now: number): Outcome<ActOptions> {
     quorum: ['quorum', share, 'a share such as 95%, 0.95 or 100%'],
     windowMs: ['window', (text) => durationOf(/^\d+$/.test(text) ? `${text}ms` : text), 'a duration such as 50ms'],
     marginMs: ['margin', durationOf, 'a duration such as 500ms'],
+    priority: ['priority', (text) => (/^[0-3]$/.test(text) ? Number(text) : null), '0, 1, 2 or 3'],
+    outcomes: ['outcomes', (text) => (['all', 'exceptions'].includes(text) ? text : null), 'all or exceptions'],
     idempotencyKey: ['key', (text) => text, ''],
   });
 }

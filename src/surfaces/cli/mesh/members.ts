@@ -1,6 +1,7 @@
 /** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
 import { meshOf } from '../../../features/fleet/client.ts';
 import type { MeshMember } from '../../../features/fleet/index.ts';
+import type { MeshHealth } from '../../../features/mesh/core/index.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
@@ -23,41 +24,73 @@ export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean
 export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
-    const members = await meshOf(connection).members();
-    emit(surface, json, membersDocument(fleet, members), (style) => memberLines(fleet, members, style));
+    const mesh = meshOf(connection);
+    const [members, health] = await Promise.all([mesh.members(), mesh.status()]);
+    emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
   });
 }
 
-/** Without a name, heals every quarantined member. */
-export function healMembers(name: string | undefined, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return withFleet('heal', flags, surface, async (connection, json) => {
+/** Without a name, it applies to every member. */
+export function changeMembers(
+  how: 'heal' | 'quarantine',
+  name: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
+  return withFleet(how === 'heal' ? 'heal' : 'mesh', flags, surface, async (connection, json) => {
     const mesh = meshOf(connection);
     const { name: fleet } = connection.fleet;
-    const all = await mesh.members();
+    const [all, { sectors }] = await Promise.all([mesh.members(), mesh.status()]);
     // The name of an agent stands for its instances: `gateway.2`, `gateway@node1`.
     const isMeant = (each: MeshMember): boolean =>
       name === undefined ||
-      each.name === name ||
+      [each.name, each.cluster, each.sector].includes(name) ||
       ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
     const meant = all.filter(isMeant);
-    if (name !== undefined && meant.length === 0) {
+    if (name !== undefined && meant.length === 0 && !sectors.some((sector) => sector.name === name)) {
       const names = all.map((each) => each.name);
       return usage(`the fleet ${fleet} has no member "${name}"${hint(name, names)}`, 'skein mesh members').problem;
     }
     const quarantined = meant.filter(({ state }) => state === 'quarantined').map((each) => each.name);
     const dryRun = flags.on('dry-run');
+    if (how === 'quarantine') {
+      const up = meant.filter(({ state, sector }) => state === 'up' && sector !== undefined).map((each) => each.name);
+      const changed = dryRun ? up : await mesh.quarantine(name === undefined ? sectors.map((each) => each.name) : [name]);
+      emit(surface, json, { schema: 'skein.mesh-quarantined.v1', fleet, dryRun, quarantined: changed }, () => [
+        `${dryRun ? 'would quarantine' : 'quarantined'} ${plural(changed.length, 'member')}; agents that handle messages keep working`,
+      ]);
+      return 0;
+    }
+    const tripped = new Set(meant.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
     const healed = dryRun ? quarantined : await mesh.heal(name === undefined ? undefined : [name]);
     const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
     const some = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
     emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [
       clean(healed.length === 0 ? none : some),
+      ...(tripped === 0 ? [] : [`${dryRun ? 'would reset' : 'reset'} the breakers of ${plural(tripped, 'cluster')}`]),
     ]);
     return 0;
   });
 }
 
-function memberLines(fleet: string, members: readonly MeshMember[], style: Style): string[] {
+/** Nothing for a healthy mesh. */
+function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
+  const lines = [
+    ...(mode === 'FULL' ? [] : [`mode ${mode}: ${active} of ${plural(members, 'member')} active`]),
+    ...(breaker === 'open' ? ["the mesh's breaker is open"] : []),
+    ...sectors.flatMap((sector) => [
+      ...(sector.lost === 0
+        ? []
+        : [`${sector.name}: ${sector.reachable ? '' : 'unreachable, '}${plural(sector.lost, 'member')} lost`]),
+      ...(sector.breaker === 'closed' ? sector.trippedClusters : [sector.name]).map((name) => `${name}: its breaker has tripped`),
+    ]),
+    ...conflicts.map(({ member, type, detail }) => `conflict of ${member}, ${type}: ${detail}`),
+  ];
+  return lines.length > ROWS_MAX ? [...lines.slice(0, ROWS_MAX), `and ${lines.length - ROWS_MAX} more; --json lists all`] : lines;
+}
+
+function memberLines(fleet: string, members: readonly MeshMember[], health: MeshHealth, style: Style): string[] {
   const quarantined = members.filter(({ state }) => state === 'quarantined');
   const shown = [...quarantined, ...members.filter(({ state }) => state !== 'quarantined')].slice(0, ROWS_MAX);
   const rows = shown.map((member) => [
@@ -77,6 +110,7 @@ function memberLines(fleet: string, members: readonly MeshMember[], style: Style
     style.paint('strong', `fleet ${fleet}: ${plural(members.length, 'member')}, ${quarantined.length} quarantined`),
     ...(rows.length === 0 ? [] : table(style, cells, [6])),
     ...(members.length > shown.length ? [`  and ${members.length - shown.length} more; --json lists all`] : []),
+    ...healthLines(health).map((line) => style.paint('alarm', clean(line))),
     ...(quarantined.length === 0 ? [] : [`${style.paint('dim', 'next:')}  skein heal ${clean(quarantined[0]!.name)}`]),
   ];
 }

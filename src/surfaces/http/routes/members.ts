@@ -17,6 +17,7 @@ const REQUEST = {
 };
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
 const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
+const Breaker = Type.Enum(['closed', 'open', 'half-open']);
 const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
 const Answer = Type.Object(
   { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
@@ -40,6 +41,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
           kind: Type.Enum(['agent', 'joined']),
           node: Node,
           state: Type.Enum(['up', 'quarantined']),
+          reason: Type.Optional(Type.String()),
+          sector: Type.Optional(Type.String()),
+          cluster: Type.Optional(Type.String()),
+          role: Type.Optional(Type.Enum(['lead', 'member'])),
+          breaker: Type.Optional(Breaker),
           labels: Labels,
           actions: Names,
           offers: Names,
@@ -70,6 +76,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
         quorum: Type.Optional(Share),
         at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
+        priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
+        outcomes: Type.Optional(Type.Enum(['all', 'exceptions'])),
       },
       closed,
     ),
@@ -99,6 +107,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           node: Node,
           outcome: Type.String(),
           reason: Type.Optional(Type.String()),
+          conflict: Type.Optional(Type.String()),
           lateMs: Ms,
           prepareMs: Ms,
           clockBoundMs: Ms,

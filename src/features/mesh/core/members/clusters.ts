@@ -92,7 +92,7 @@ export class Clusters {
 
   /** Those that the breakers let through. Behind a half-open breaker, the lead probes for its cluster. */
   admit<T extends ClusterMember>(members: readonly T[], now: number): T[] {
-    return [...Map.groupBy(members, ({ cluster }) => cluster)].flatMap(([cluster, selected]) => {
+    return [...groupByCluster(members)].flatMap(([cluster, selected]) => {
       const state = this.breaker(cluster, now);
       return state === 'closed' ? selected : state === 'open' ? [] : (electLead(selected) ?? []);
     });
@@ -100,7 +100,16 @@ export class Clusters {
 
   /** Counts the calls of one operation, and returns the names of the breakers that this opens. */
   record(calls: readonly { readonly cluster: Cluster; readonly isFault: boolean }[], now: number): string[] {
-    const domains = [...Map.groupBy(calls, ({ cluster }) => cluster), [this.sector, calls] as const];
+    const domains = [...groupByCluster(calls), [this.sector, calls] as const];
     return domains.filter(([domain, own]) => domain.record(own, now)).map(([{ name }]) => name);
   }
+}
+
+function groupByCluster<T extends { readonly cluster: Cluster }>(items: readonly T[]): Map<Cluster, T[]> {
+  const groups = new Map<Cluster, T[]>();
+  for (const item of items) {
+    if (!groups.has(item.cluster)) groups.set(item.cluster, []);
+    groups.get(item.cluster)!.push(item);
+  }
+  return groups;
 }

@@ -9,6 +9,9 @@ import type { DecisionRecord, MemberOutcome } from './types.ts';
 const ABORT_WAIT_MS = 5_000;
 /** Members that are due within this time start together. */
 const START_GRAIN_MS = 4;
+/** Reporting a batch costs many times the CPU of committing it, so a large batch is reported this long after T. */
+const QUIET_MS = 100;
+const QUIET_MEMBERS_MIN = 100;
 
 interface Participant {
   readonly startAt: number;
@@ -159,7 +162,9 @@ export class HostRun {
     if (members.length === 0) return;
     for (const member of members) member.phase = 'committing';
     this.#isCommitting = true;
-    effects.push({ type: 'commit', operation: this.operation, names: members.map(({ result }) => result.name), at: this.#until });
+    const [names, at] = [members.map(({ result }) => result.name), this.#until];
+    const isQuiet = names.length >= QUIET_MEMBERS_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
+    effects.push({ type: 'commit', operation: this.operation, names, at, quietUntil: isQuiet ? at + QUIET_MS : -Infinity });
   }
 
   #voteAt(): number {

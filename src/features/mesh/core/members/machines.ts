@@ -79,7 +79,14 @@ export type HostEffect =
   /** Answer for each name with `prepared`, `threw` or `refused`. `at` is T on this clock, if it is known yet. */
   | { readonly type: 'prepare'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number | null }
   /** It is T, which is `at` on this clock. Answer for each name with `committed`, `threw` or `refused`. */
-  | { readonly type: 'commit'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number }
+  | {
+      readonly type: 'commit';
+      readonly operation: HostOperation;
+      readonly names: readonly string[];
+      readonly at: number;
+      /** Answers should be held until then, so that processing them takes no CPU from hosts that are still committing. */
+      readonly quietUntil: number;
+    }
   /** Once for a member that was told to prepare and did not commit; its `prepare` may still run. Answer with `aborted`. */
   | { readonly type: 'abort'; readonly operation: HostOperation; readonly names: readonly string[]; readonly reason: string }
   /** No effect of this operation follows, and later answers are ignored. */

@@ -15,6 +15,8 @@ import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, 
 const WINDOW_MS = 50;
 /** How long an invitation waits for a node that is neither answering nor known to be gone. */
 const INVITE_MS = 5_000;
+/** Longer than a link may be silent, so that a takeover waits for every node that is not lost. */
+const RESUME_MS = 15_000;
 const ROOT_CHANGED = 'the root changed before the decision';
 const TERMS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy'] as const;
 const STORE_RETRY_MS = 500;
@@ -254,7 +256,7 @@ export class RootOperation {
   /** Asks nodes without invited members too: a node repeats its callers' requests and cancellations before it answers. */
   #askToResume(now: number): void {
     this.#phase = 'resuming';
-    this.#until = now + INVITE_MS;
+    this.#until = now + RESUME_MS;
     for (const node of new Set([...this.#root.nodes(), ...this.#parts.keys()])) {
       this.#resumed.set(node, undefined);
       this.brief(node);

@@ -242,11 +242,10 @@ export class SectorRun {
 
   #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {
     const results = [...this.#groups.values()].flatMap((group) => group.results);
-    const { listed = [], counted } = Object.groupBy(results, (result) =>
-      windowMs === undefined || isException(result, windowMs, reason) ? 'listed' : 'counted',
-    );
+    const [listed, counted]: [MemberResult[], MemberResult[]] = [[], []];
+    for (const one of results) (windowMs === undefined || isException(one, windowMs, reason) ? listed : counted).push(one);
     for (const members of chunks(listed)) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
-    if (counted !== undefined) link.send({ type: 'summary', run, counts: countOutcomes(counted, windowMs!) });
+    if (counted.length > 0) link.send({ type: 'summary', run, counts: countOutcomes(counted, windowMs!) });
   }
 
   #incomplete(): [string, Group][] {

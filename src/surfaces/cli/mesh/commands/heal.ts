@@ -9,5 +9,5 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const isNumbered = /^(?:mesh$|(?:sector|cluster|agent|class|host)\/)/.test(target);
   const members = await membersInstead(flags, surface, !isNumbered);
   if (members === null) return askMesh({ verb: 'heal', target }, flags, surface);
-  return members.healMembers(target === 'mesh' ? undefined : flags.words[0], flags, surface);
+  return members.changeMembers('heal', target === 'mesh' ? undefined : flags.words[0], flags, surface);
 }

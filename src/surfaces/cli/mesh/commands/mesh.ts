@@ -16,7 +16,7 @@ import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { askMesh, once, watchMesh } from '../client.ts';
+import { askMesh, membersInstead, once, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';
@@ -100,8 +100,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         throw failure('usage', 'resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open');
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
-    case 'thaw':
-      return askMesh({ verb: action, target: targetWord(first) ?? 'mesh' }, flags, surface);
+    case 'thaw': {
+      const members = await membersInstead(flags, surface);
+      if (members === null) return askMesh({ verb: action, target: targetWord(first) ?? 'mesh' }, flags, surface);
+      if (words.length > 1) throw failure('usage', `unexpected argument "${words[1]}"`, 'skein help mesh');
+      return members.changeMembers(action === 'thaw' ? 'heal' : 'quarantine', first, flags, surface);
+    }
     case 'calibrate':
       return askMesh({ verb: 'calibrate', target: targetWord(words[0]) ?? 'mesh' }, flags, surface);
     case 'add': {
