@@ -71,6 +71,12 @@ const ACT: Flags = {
     help: 'act: list `all` members, or only the `exceptions`',
     default: 'all',
   },
+  strategy: {
+    type: 'string',
+    value: 'NAME',
+    choices: ['wave', 'parallel', 'priority-first'],
+    help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
+  },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
 };
 

@@ -12,6 +12,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
+import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
 /** The reasons that the fleet gives for a member that a halt or a policy stopped. */
@@ -29,11 +30,13 @@ interface Call<Options> {
 export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withCall('act', actOptions(flags, surface.now()), flags, surface, async ({ connection, type, data, options, json }) => {
     const { idempotencyKey = randomUUID(), signal, quorum = 1 } = options;
+    const method = options.strategy === undefined ? 'actByType' : 'cascadeByType';
     const result = await meshOf(connection)
-      .actByType(type, data, { ...options, idempotencyKey })
+      [method](type, data, { ...options, idempotencyKey })
       .catch((error: unknown) => {
         const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
         if (isLost) return null;
+        if (error instanceof SkeinError && error.code === 'no-members') throw new ProblemError(noMember(error.message));
         throw error;
       });
     if (result === null) {
@@ -41,13 +44,19 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const next = flags.text('key') === null ? flags.commandLine('--key', idempotencyKey) : flags.commandLine();
       return { kind: 'refused', what, details: ['repeat it with the same key to get its result'], next };
     }
+    if ('phases' in result) {
+      if (result.phases.length === 0) return noMember(`no available member acts on ${type}`);
+      emit(surface, json, { schema: 'skein.mesh-cascade.v1', fleet: connection.fleet.name, ...result }, (style) =>
+        cascadeLines(result, style),
+      );
+      return result.completed ? 0 : result.phases.some((phase) => wasVetoed(phase.result)) ? 3 : 1;
+    }
     const { invited, committed, quarantined } = result.counts;
     if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`);
     const ok = result.decision === 'commit' && committed / invited >= quorum;
     const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, synthetic: false, ...result };
     emit(surface, json, document, (style) => actLines(result, style));
-    if (REFUSAL.test(result.reason)) return 3;
-    return ok ? 0 : result.members.some(({ reason = '' }) => VETO.test(reason)) ? 3 : 1;
+    return ok ? 0 : wasVetoed(result) ? 3 : 1;
   });
 }
 
@@ -113,6 +122,20 @@ async function withCall<Options>(
 
 function noMember(what: string): Problem {
   return { kind: 'missing', what, details: [], next: 'skein mesh members' };
+}
+
+function wasVetoed({ reason: why, members }: ActResult): boolean {
+  return REFUSAL.test(why) || members.some(({ reason = '' }) => VETO.test(reason));
+}
+
+function cascadeLines({ phases, skipped }: CascadeResult, style: Style): string[] {
+  return [
+    ...phases.flatMap(({ name, reached, result }) => [
+      `${name}${reached ? '' : ': quorum missed'}`,
+      ...actLines(result, style).map((line) => `  ${line}`),
+    ]),
+    ...(skipped.length === 0 ? [] : [style.paint('alarm', `${plural(skipped.length, 'member')} skipped`)]),
+  ];
 }
 
 function actLines({ decision, reason, at, windowMs, counts, members, unreachable }: ActResult, style: Style): string[] {

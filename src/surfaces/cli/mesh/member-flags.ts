@@ -5,6 +5,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
 import { durationOf, instantOf } from './instant.ts';
+import type { CascadeOptions } from '../../../features/flow/mesh-types.ts';
 
 /** The first flag that `skein mesh <action>` would ignore, as a usage error. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
@@ -35,7 +36,9 @@ type Readers = Readonly<Record<string, readonly [flag: string, read: (text: stri
 
 const TIMEOUT: Readers = { timeoutMs: ['timeout', durationOf, 'a duration such as 500ms, 30s or 2m'] };
 
-export function actOptions(flags: Parsed, now: number): Outcome<ActOptions> {
+export function actOptions(flags: Parsed, now: number): Outcome<ActOptions & CascadeOptions> {
+  if (flags.text('strategy') !== null && flags.text('at') !== null)
+    return usage('each phase of a cascade has its own target time: remove --at', 'skein help mesh');
   const share = (text: string): number | null => {
     const quorum = quorumOf(text);
     return typeof quorum === 'number' ? quorum : null;
@@ -48,6 +51,7 @@ export function actOptions(flags: Parsed, now: number): Outcome<ActOptions> {
     marginMs: ['margin', durationOf, 'a duration such as 500ms'],
     priority: ['priority', (text) => (/^[0-3]$/.test(text) ? Number(text) : null), '0, 1, 2 or 3'],
     outcomes: ['outcomes', (text) => (['all', 'exceptions'].includes(text) ? text : null), 'all or exceptions'],
+    strategy: ['strategy', (text) => text.replace('_', '-'), ''],
     idempotencyKey: ['key', (text) => text, ''],
   });
 }
