@@ -104,7 +104,7 @@ export interface MemberOutcome {
 /** The options of a cascade. Those of an action apply to each phase; `quorum` and `windowMs` replace the strategy's own. */
 export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outcomes'> {
   /**
-   * `wave`: one member of each sector, then one of each cluster, then the rest; it stops at a phase that misses its quorum. `parallel`: all at
+   * `wave`: one cluster lead of each sector, then the other leads, then the rest; it stops at a phase that misses its quorum. `parallel`: all at
    * once. `priority-first`: by impedance class, and it always continues. Default: `wave`.
    */
   readonly strategy?: 'wave' | 'parallel' | 'priority-first';

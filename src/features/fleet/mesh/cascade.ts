@@ -1,6 +1,6 @@
 /** A cascade: one action in phases, each of which is an `act` of other members under a key of its own. */
 import { randomUUID } from 'node:crypto';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { countOf } from '../../mesh/gather/tally.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';
 
@@ -22,12 +22,12 @@ const all: Phase['pick'] = (left) => left;
 const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly Phase[]>> = {
   parallel: [{ name: 'members', quorum: 0.9, windowMs: 1000, pick: all }],
   wave: [
-    { name: 'sectors', quorum: 0.98, windowMs: 200, pick: firstOfEach(({ node }) => node) },
+    { name: 'sectors', quorum: 0.98, windowMs: 200, pick: oneOfEachSector },
     {
       name: 'clusters',
       quorum: 0.95,
       windowMs: 200,
-      pick: firstOfEach(({ node }, index) => `${node} ${Math.floor(index / 30)}`),
+      pick: (left) => left.filter(({ role }) => role === 'lead'),
     },
     { name: 'members', quorum: 0.95, windowMs: 200, pick: all },
   ],
@@ -54,13 +54,15 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   const last = begun.lastIndexOf(true);
   if (last >= PHASES[strategy].length)
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
-  let left = selectMembers(await mesh.members(), options).filter(
-    ({ actions, state }) => state === 'up' && actions.includes(type),
-  );
+  const available = (await mesh.members()).filter(({ actions, state }) => state === 'up' && actions.includes(type));
+  let left = selectMembers(available, options);
   const present = new Set(left.flatMap(namesOf));
   const absent = named?.find((name) => !present.has(name));
   if (last < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
+  // A phase invites by name, and a name is unique only on its node.
+  if (left.length > 0 && selectMembers(available, { ...shared, members: left.map(({ name }) => name) }).length > left.length)
+    throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
   // The members of a node that did not report are not listed, and may have committed.
   const uncertain = new Set<string>();
@@ -96,11 +98,13 @@ function selectMembers(members: readonly MeshMember[], { members: names, labels 
   );
 }
 
-/** An instance also goes by the name of its agent. */
-function namesOf({ name, kind }: MeshMember): string[] {
-  return kind === 'agent' ? [name, name.split(/[.@]/)[0]!] : [name];
+/** The names that select a member: its own, and those of its cluster, its sector and the agent that it is an instance of. */
+export function namesOf({ name, kind, cluster, sector }: MeshMember): string[] {
+  return [name, cluster, sector, kind === 'agent' ? name.split(/[.@]/)[0] : undefined].filter((one) => one !== undefined);
 }
 
-function firstOfEach(groupOf: (member: MeshMember, index: number) => unknown): Phase['pick'] {
-  return (left) => [...Map.groupBy(left, groupOf).values()].map(([first]) => first!);
+function oneOfEachSector(left: readonly MeshMember[]): MeshMember[] {
+  return [...Map.groupBy(left, ({ sector }) => sector).values()].map(
+    (members) => members.find(({ role }) => role === 'lead') ?? members[0]!,
+  );
 }

@@ -4,11 +4,13 @@ import { meshPlace, type Outcome } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
-import { askMesh } from './client.ts';
+import { askMesh, membersInstead } from './client.ts';
 
 export async function saySentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.on('dry-run')) throw failure('usage', 'a sentence always shows its plan first: remove --dry-run', 'skein help mesh');
   const text = flags.words.join(' ');
+  if ((await membersInstead(flags, surface)) !== null)
+    return (await import('./member-sentence.ts')).sayToMembers(text, flags, surface);
   const place = meshPlace(surface.cwd);
   const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
   // Without a mesh the request fails, and no model call is paid for.

@@ -115,6 +115,7 @@ test('an exhausted budget suspends a handler and refuses other callers, except f
   await expect(app.mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'over-budget' });
   await expect(app.mesh.act(Switch, { version: 1 })).rejects.toMatchObject({ code: 'over-budget' });
   expect(await app.mesh.act(Switch, { version: 1 }, { idempotencyKey: 'first' })).toEqual(first);
+  expect((await command(app.home, 'mesh', 'act', 'switch', '{"version":1}')).code).toBe(3);
   expect(prepared).toBe(1);
   await app.close();
   const { lines } = readLedger(join(partitionDirectory(app.home, 'edge', 0), 'store.db'), 100);

@@ -58,7 +58,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
-  unwrap(checkFlags(action, flags));
+  unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence selects its fleet as `status` does
   switch (action) {
     case 'members':
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');

@@ -1,0 +1,177 @@
+/** An operator's sentences about the members of a fleet. Questions are answered at once, and a change runs only after a yes. */
+import { SkeinError } from '../../../core/kernel/index.ts';
+import type { MeshHealth } from '../../mesh/core/index.ts';
+import type { Call, Scope } from '../../mesh/sentences/calls.ts';
+import { parseSentence, type Reading } from '../../mesh/sentences/grammar.ts';
+import { namesOf } from './cascade.ts';
+import type { FleetMesh, MeshMember } from './types.ts';
+
+const SHOWN_MAX = 10;
+/** The grammar knows only numbered targets, so names are replaced by numbers from here on. */
+const FIRST_ALIAS = 9_000_000;
+const NAME = /(?:\b(sector|node|cluster|agent|member)[ /])?(\w(?:[\w.@/-]*\w)?)/gi;
+
+interface Change {
+  readonly method: 'heal' | 'quarantine';
+  /** Of members, clusters and sectors. */
+  readonly names: readonly string[];
+}
+
+/** What one sentence leaves for the next. It is JSON. */
+export interface Conversation {
+  /** What "it" and "them" refer to. */
+  readonly topic: readonly string[];
+  /** What a yes runs. */
+  readonly plan: readonly Change[];
+}
+
+/** @throws SkeinError with the code `unclear` if any part of the sentence is not understood. Nothing has changed then. */
+export async function answerSentence(
+  mesh: FleetMesh,
+  text: string,
+  before: Conversation,
+): Promise<Conversation & { readonly says: readonly string[] }> {
+  const scene = new Scene(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
+  const reading = scene.read(text);
+  if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
+  if (reading.kind === 'refused')
+    throw unclear(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
+  const says = reading.calls.flatMap((call) => scene.answer(call));
+  const { topic } = scene;
+  const plan = reading.calls.length === 0 ? before.plan : scene.plan;
+  if (plan.length === 0 && reading.calls.length === 0) throw unclear('there is no pending action to confirm');
+  if (plan.length === 0) return { says, topic, plan };
+  if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan))
+    return { says: [...says, ...plan.map((change) => scene.describe(change)), 'reply "do it" to confirm'], topic, plan };
+  for (const { method, names } of plan)
+    // oxlint-disable-next-line no-await-in-loop -- in the order of the sentence
+    says.push(`${method === 'heal' ? 'released' : 'quarantined'}: ${listed(await mesh[method](names)) || 'no member'}`);
+  return { says, topic, plan: [] };
+}
+
+/** The mesh as one sentence finds it. */
+class Scene {
+  topic: readonly string[];
+  readonly plan: Change[] = [];
+  readonly #members: readonly MeshMember[];
+  readonly #health: MeshHealth;
+  readonly #known: ReadonlySet<string>;
+  readonly #aliases = new Map<string, string>();
+
+  constructor(members: readonly MeshMember[], health: MeshHealth, topic: readonly string[]) {
+    this.#members = members.filter(({ sector }) => sector !== undefined);
+    this.#health = health;
+    this.#known = new Set([...this.#members.flatMap(namesOf), ...health.sectors.map(({ name }) => name)]);
+    this.topic = topic;
+  }
+
+  /** A member may be called `status`, so a bare word is taken for a name only if the sentence has no other reading. */
+  read(text: string): Reading {
+    const parse = (withBareNames: boolean): Reading =>
+      parseSentence(
+        text.replaceAll(NAME, (phrase, kind: string | undefined, word: string) => {
+          const group = kind?.toLowerCase().replace('node', 'sector');
+          const name = group === 'sector' || group === 'cluster' ? `${group}/${word}` : word;
+          if (!this.#known.has(name) || (kind === undefined && !withBareNames)) return phrase.replace(/^member(?=s?$)/i, 'agent');
+          const alias = `agent/${FIRST_ALIAS + this.#aliases.size}`;
+          this.#aliases.set(alias, name);
+          return alias;
+        }),
+      );
+    const plain = parse(false);
+    return plain.kind === 'refused' ? parse(true) : plain;
+  }
+
+  /** Answers a question, or adds a change to the plan. */
+  answer(call: Call): string[] {
+    const { tool } = call;
+    if (tool === 'heal' || tool === 'thaw' || tool === 'freeze' || tool === 'route_around') {
+      this.topic = this.#resolve(call.input);
+      if (this.topic.length === 0) throw unclear('no member matches');
+      this.plan.push({ method: tool === 'heal' || tool === 'thaw' ? 'heal' : 'quarantine', names: this.topic });
+      return [];
+    }
+    if (tool === 'broadcast') throw unclear('members take contracts instead of text: use skein mesh act CONTRACT JSON');
+    if (this.plan.length > 0) throw unclear('only a heal or a freeze can follow a change: say the rest after confirming it');
+    if (tool === 'slowest') {
+      const slowest = this.#members.toSorted((a, b) => (b.impedanceMs ?? 0) - (a.impedanceMs ?? 0)).slice(0, 3);
+      this.topic = slowest.map(({ name }) => name);
+      return slowest.length === 0
+        ? ['no members']
+        : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
+    }
+    if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
+      throw unclear(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
+    this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
+    const members = this.#within(this.topic);
+    if (tool === 'conflicts') {
+      const meant = new Set(members.map(({ sector, name }) => `${sector} ${name}`));
+      const open = this.#health.conflicts.filter(({ sector, member }) => meant.has(`${sector} ${member}`));
+      this.topic = open.map(({ member }) => member);
+      return [
+        `open conflicts: ${open.length}`,
+        ...shortened(open.map(({ member, type, detail }) => `${member}, ${type}: ${detail}`)),
+      ];
+    }
+    const quarantined = members.filter(({ state }) => state === 'quarantined');
+    const sectors = this.#health.sectors.filter(({ name, lost }) => lost > 0 && this.topic.includes(name));
+    const tripped = new Set(
+      members.flatMap(({ cluster, breaker }) => (breaker === 'closed' ? [] : `${cluster}: its breaker is ${breaker}`)),
+    );
+    return [
+      `${listed(this.topic)}: ${members.length - quarantined.length} of ${members.length} members up; the mesh is in mode ${this.#health.mode}`,
+      ...shortened([
+        ...sectors.map(({ name, lost, reachable }) => `${name}: ${lost} lost${reachable ? '' : ', unreachable'}`),
+        ...tripped,
+        ...quarantined.map(({ name, reason }) => `${name} is quarantined: ${reason}`),
+      ]),
+    ];
+  }
+
+  describe({ method, names }: Change): string {
+    const effect = method === 'heal' ? 'end every quarantine and close the breakers' : 'no new action or gather until healed';
+    return `${method} ${listed(names)} (${this.#within(names).length} of ${this.#members.length} members): ${effect}`;
+  }
+
+  #resolve({ targets, except = [] }: Scope): string[] {
+    const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
+    if (except.length === 0) return namesIn(targets);
+    const spared = new Set(this.#within(namesIn(except)));
+    const mixed = new Set([...spared].flatMap(namesOf));
+    const { whole = [], split = [] } = Object.groupBy(namesIn(targets), (name) => (mixed.has(name) ? 'split' : 'whole'));
+    const single = this.#within(split).flatMap((member) => (spared.has(member) ? [] : member.name));
+    const shared = single.find((name) => mixed.has(name));
+    if (shared !== undefined) throw unclear(`members of several nodes are called ${shared}: name sectors or clusters instead`);
+    return [...whole, ...single];
+  }
+
+  #namesFor(target: string): readonly string[] {
+    if (target === 'mesh') return this.#health.sectors.map(({ name }) => name);
+    if (target.startsWith('class/'))
+      return this.#members.flatMap((member) => (`class/${member.class}` === target ? member.name : []));
+    if (target === 'it' || target === 'them') {
+      if (this.topic.length === 0) throw unclear(`"${target}" refers to nothing: name a member, cluster or sector`);
+      return this.topic;
+    }
+    const name = this.#aliases.get(target) ?? target;
+    if (!this.#known.has(name)) throw unclear(`this mesh has no ${name}`);
+    return [name];
+  }
+
+  #within(names: readonly string[]): MeshMember[] {
+    const named = new Set(names);
+    return this.#members.filter((member) => namesOf(member).some((name) => named.has(name)));
+  }
+}
+
+function shortened(lines: readonly string[]): readonly string[] {
+  return lines.length > SHOWN_MAX ? [...lines.slice(0, SHOWN_MAX), `and ${lines.length - SHOWN_MAX} more`] : lines;
+}
+
+function listed(names: readonly string[]): string {
+  return shortened(names).join(', ');
+}
+
+function unclear(message: string): SkeinError {
+  return new SkeinError('unclear', message);
+}

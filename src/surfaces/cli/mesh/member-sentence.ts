@@ -1,0 +1,48 @@
+/** `skein mesh "..."` for the members of a fleet. The conversation is kept in the operator's state directory. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import { meshOf } from '../../../features/fleet/client.ts';
+import { answerSentence, type Conversation } from '../../../features/fleet/mesh/sentences.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
+import { makeHome } from '../../../runtime/embedded/home.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+import { givenAddress } from '../cluster/address.ts';
+import { withFleet } from '../fleet/running-fleet.ts';
+
+const REMEMBERED_MS = 300_000;
+
+export function sayToMembers(text: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const { name: fleet } = connection.fleet;
+    const home = unwrap(homeOf(flags, surface, { create: true }));
+    // A plan for one cluster must not be confirmed on another with the same fleet.
+    const place = sha256Hex(JSON.stringify([fleet, unwrap(givenAddress(flags, surface))?.store])).slice(0, 8);
+    const file = join(home, `mesh-conversation-${place}.json`);
+    const before = takeConversation(file, surface.now());
+    if ((flags.text('model') ?? 'none') !== 'none')
+      throw failure('usage', '--model works only in a numbered mesh', 'skein help mesh');
+    makeHome(home);
+    const { says, ...after } = await answerSentence(meshOf(connection), text, before);
+    writeFileSync(file, JSON.stringify({ ...after, until: surface.now() + REMEMBERED_MS }), { mode: 0o600 });
+    emit(surface, json, { schema: 'skein.mesh-sentence.v1', fleet, says, plan: after.plan }, () =>
+      says.map((line) => clean(line)),
+    );
+    return 0;
+  });
+}
+
+/** Deletes the file, because a plan is valid for one sentence. */
+function takeConversation(file: string, now: number): Conversation {
+  try {
+    const stored = JSON.parse(readFileSync(file, 'utf8')) as Conversation & { readonly until: number };
+    rmSync(file);
+    if (stored.until > now) return stored;
+  } catch {
+    // There is none, or another command has taken it.
+  }
+  return { topic: [], plan: [] };
+}
