@@ -4,7 +4,17 @@ import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather-method.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../../flow/mesh-types.ts';
 
-export type * from '../../flow/mesh-types.ts';
+export type {
+  ActCounts,
+  ActOptions,
+  ActResult,
+  CascadeOptions,
+  CascadePhase,
+  CascadeResult,
+  HandlerGatherOptions,
+  MemberOutcome,
+  MemberSelector,
+} from '../../flow/mesh-types.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
 export interface FleetMesh {
