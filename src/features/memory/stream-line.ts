@@ -1,6 +1,7 @@
 /**
  * The framing of a sync stream. Each side first sends lines of JSON, and then frames, each behind its length as a varint. A frame is a
- * message between the two hosts, or the byte 0xff and a signal between the two ends of the stream.
+ * message between the two hosts, or the byte 0xff and a signal between the two ends of the stream. On an authenticated stream
+ * it ends with a tag.
  */
 import type { Readable, Writable } from 'node:stream';
 
@@ -22,11 +23,21 @@ export interface ByteStream {
   readonly writable: Writable;
 }
 
+/** Authenticates the frames of both directions, in order. */
+export interface FrameTags {
+  /** The length of a tag. */
+  readonly bytes: number;
+  next(frame: Uint8Array): Uint8Array;
+  check(frame: Uint8Array, tag: Uint8Array): Error | null;
+}
+
 export class Line {
   readonly #stream: ByteStream;
   readonly #lines: PromiseWithResolvers<unknown>[];
   readonly #ended: PromiseWithResolvers<Error> = Promise.withResolvers();
   #linesRead = 0;
+  #readsFrames: boolean;
+  #tags: FrameTags | null = null;
   #rest: Uint8Array = new Uint8Array(0);
   /** Bytes of frames, including their lengths. */
   sent = 0;
@@ -36,10 +47,11 @@ export class Line {
   onMessage: (bytes: Uint8Array) => void = () => {};
   onSignal: (signal: Signal, text: string) => void = () => {};
 
-  /** `lines`: how many lines of JSON precede the frames. */
+  /** `lines`: how many lines of JSON precede the frames. After lines, frames wait for `startFrames`. */
   constructor(stream: ByteStream, lines: number) {
     const { readable, writable } = stream;
     this.#stream = stream;
+    this.#readsFrames = lines === 0;
     this.#lines = Array.from({ length: lines }, () => Promise.withResolvers());
     const closed = (): void => this.#ended.resolve(new Error('the peer closed the connection'));
     writable.on('error', () => {}); // the readable side reports it too
@@ -48,7 +60,7 @@ export class Line {
     readable.on('data', (chunk: Uint8Array) => {
       this.chunks += 1;
       this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-      if (this.#readLines()) this.#readFrames();
+      if (this.#readLines() && this.#readsFrames) this.#readFrames();
     });
   }
 
@@ -71,6 +83,18 @@ export class Line {
     return this.during(this.#lines[index]!.promise);
   }
 
+  /** An authenticated stream has one more line, and a tag on every frame. */
+  authenticate(tags: FrameTags): void {
+    this.#tags = tags;
+    this.#lines.push(Promise.withResolvers());
+  }
+
+  /** Call it once the handlers are set: the first frames may have come in one chunk with the last line. */
+  startFrames(): void {
+    this.#readsFrames = true;
+    if (this.#readLines()) this.#readFrames();
+  }
+
   sendLine(value: object): void {
     if (this.#stream.writable.writable) this.#stream.writable.write(`${JSON.stringify(value)}\n`);
   }
@@ -81,13 +105,14 @@ export class Line {
 
   send(bytes: Uint8Array): void {
     if (!this.#stream.writable.writable) return;
+    const tag = this.#tags?.next(bytes) ?? new Uint8Array(0);
     const length: number[] = [];
-    for (let left = bytes.length; ; left >>>= 7) {
+    for (let left = bytes.length + tag.length; ; left >>>= 7) {
       length.push(left > 127 ? (left & 127) | 128 : left);
       if (left <= 127) break;
     }
-    this.sent += length.length + bytes.length;
-    this.#stream.writable.write(Buffer.concat([Uint8Array.from(length), bytes]));
+    this.sent += length.length + bytes.length + tag.length;
+    this.#stream.writable.write(Buffer.concat([Uint8Array.from(length), bytes, tag]));
   }
 
   /** Stops reading; whatever waits for the peer rejects with `reason`. */
@@ -115,15 +140,19 @@ export class Line {
   }
 
   #readFrames(): void {
+    const tagBytes = this.#tags?.bytes ?? 0;
     for (;;) {
       const [length, at] = readLength(this.#rest);
-      if (length > FRAME_BYTES_MAX) return this.abort(new Error(`the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`));
+      if (length > FRAME_BYTES_MAX + tagBytes)
+        return this.abort(new Error(`the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`));
       if (at === 0 || this.#rest.length < at + length) return;
       this.received += at + length;
-      const bytes = this.#rest.subarray(at, at + length);
+      const bytes = this.#rest.subarray(at, at + Math.max(0, length - tagBytes));
+      const failure = this.#tags?.check(bytes, this.#rest.subarray(at + bytes.length, at + length)) ?? null;
+      if (failure !== null) return this.abort(failure);
       this.#rest = this.#rest.subarray(at + length);
       if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat', Buffer.from(bytes.subarray(2)).toString());
-      else if (length > 0) this.onMessage(bytes);
+      else if (bytes.length > 0) this.onMessage(bytes);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. Each side sends a greeting and its list of scopes, and from then
- * on the stream is a bus between the two hosts. The stream is the only credential: a peer is trusted to name its own agent, but every
+ * on the stream is a bus between the two hosts. A peer proves its key, and is then trusted to name its own agent. Every
  * operation carries its author's signature.
  */
 import { createHash } from 'node:crypto';
@@ -8,8 +8,10 @@ import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { memorySync } from '../../core/contracts/index.ts';
 import { checkArgument, checkOptions, hex, is, TimeoutError } from '../../core/kernel/index.ts';
+import type { TraceContext } from '../../core/ports/trace-context.ts';
 import { guarded } from '../../platform/callbacks.ts';
-import { inProcessBus } from '../../runtime/embedded/index.ts';
+import { inProcessBus, openCrypto } from '../../runtime/embedded/index.ts';
+import { readCard } from './card.ts';
 import type { Memory } from './client.ts';
 import type { PeerState } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
@@ -18,6 +20,7 @@ import { agentOf } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { agreedScopes, type Met, type Offered, type Sharing } from './sharing.ts';
+import type { StreamAuth } from './stream-auth.ts';
 import type { Route } from './stream-bus.ts';
 import { connectPeer, type Endpoint, findServed, type SyncedMemory } from './stream-endpoint.ts';
 import { type ByteStream, Line } from './stream-line.ts';
@@ -27,17 +30,31 @@ export type { ByteStream, SyncProgress };
 
 const PROTOCOL = 'skein-memory/6';
 const HANDSHAKE_MS = 120_000; // ssh may ask for a password first
+const KEY = /^[0-9a-f]{64}$/;
+/** Stands in a greeting for a secret that only trusted peers get. No replica adopts it, because the smaller secret wins. */
+const WITHHELD = 'f'.repeat(64);
 
+const aCard = is.rule('a card from skein memory card', (value) => typeof value === 'string' && readCard(value) !== null);
 const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
   const { readable, writable } = (value ?? {}) as Partial<ByteStream>;
   return typeof readable?.on === 'function' && typeof writable?.write === 'function';
 });
 
-interface Greeting extends Met {
+interface Greeting extends Met, TraceContext {
   readonly protocol: string;
   readonly secret: string;
   /** Tells a state directory from its copies. */
   readonly location: string;
+  /** Offers authentication. Earlier releases neither send nor read it. */
+  readonly ephemeral?: string;
+}
+
+interface Handshake {
+  readonly other: Greeting;
+  readonly authenticated: boolean;
+  readonly route: Route;
+  readonly mine: Offered;
+  readonly theirs: Offered;
 }
 
 /** The result of `syncOverStream`. */
@@ -46,6 +63,10 @@ export interface StreamSync {
   readonly peer: string;
   /** The agent that operates the other memory. */
   readonly agent: string;
+  /** The public key of the other memory: 64 hexadecimal digits. */
+  readonly key: string;
+  /** Whether the peer proved that it holds `key`. A peer of an earlier release cannot. */
+  readonly authenticated: boolean;
   /** The outcome for each scope. The serving side lists only the scopes that it refused. */
   readonly results: readonly memorySync.Synced[];
   /** Bytes sent over the stream. */
@@ -54,8 +75,10 @@ export interface StreamSync {
   readonly receivedBytes: number;
 }
 
-/** The callbacks of `syncOverStream`. */
+/** The callbacks and settings of `syncOverStream`. */
 export interface SyncHooks {
+  /** The peer must prove that it holds the key of one of these cards (`Memory.card`). Default: any peer is accepted. */
+  readonly trust?: readonly string[];
   /** Called for each scope, and up to ten times a second while data is moving. */
   readonly onProgress?: (progress: SyncProgress) => void;
   /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to have that synced too. */
@@ -64,12 +87,13 @@ export interface SyncHooks {
 
 /**
  * Syncs a memory with the peer at the other end of a stream. One end `asks` and ends the stream; the other `serves`. The memory may
- * be closed, or open in any program. Received data is stored as it arrives, so an interrupted sync resumes. The peer is not
- * authenticated: secure the transport.
+ * be closed, or open in any program. Received data is stored as it arrives, so an interrupted sync resumes. The stream is
+ * authenticated but not encrypted. Set `trust` unless the transport decides who may connect.
  *
  * `hooks` may also be a function. It works like `onSynced` but gets the whole memory, which must then be closed.
  *
  * @throws Error if the peer is incompatible, or closes the connection before the asking side has finished.
+ * @throws MemoryRefused if a key is not trusted or not proved, or data was changed in transit.
  * @throws TimeoutError if the peer sends nothing for five minutes.
  * @example
  * const options = { home: '.skein' };
@@ -88,28 +112,41 @@ export async function syncOverStream(
   checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
   if (typeof hooks !== 'function') {
     checkArgument('syncOverStream', 'hooks', hooks, is.object);
-    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function });
+    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: is.listOf(aCard) });
   }
-  const { onProgress, onSynced }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
+  const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
   const line = new Line(stream, 2);
+  const [{ StreamAuth }, { SyncTrace }] = await Promise.all([import('./stream-auth.ts'), import('./stream-trace.ts')]);
+  const trace = new SyncTrace(role);
   let transfer: Transfer | null = null;
   let opened: Memory | null = null;
   let endpoint: Endpoint | null = null;
   try {
     const identity = await memoryIdentity(plan);
     const served = typeof hooks === 'function' ? null : await findServed(plan);
+    const auth = new StreamAuth(
+      (await openCrypto()).crypto,
+      identity.keys,
+      trust?.map((card) => readCard(card)!),
+    );
+    const secret = hex(identity.secret);
     const own: Greeting = {
       protocol: PROTOCOL,
       address: identity.address,
       key: hex(identity.keys.publicKey),
       agent: agentOf(plan),
       region: served === null ? (plan.config?.region ?? null) : served.region,
-      secret: hex(identity.secret),
+      secret: trust === undefined ? secret : WITHHELD,
       location: locationOf(plan.home),
+      ephemeral: auth.ephemeral,
+      ...trace.context,
     };
-    const { other, route, mine, theirs } = await handshake(line, own, scopes);
+    const { other, authenticated, route, mine, theirs } = await handshake(line, auth, own, secret, scopes);
+    const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated };
+    trace.join(other);
+    trace.set(peer);
     transfer = new Transfer(line, other.address, guarded('onProgress of syncOverStream', onProgress));
-    if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
+    if (other.secret < secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
     if (served === null) {
       const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
       const { nats: _, ...offline } = plan;
@@ -139,8 +176,17 @@ export async function syncOverStream(
       });
     }
     results = [...(await completed(memory, results)), ...refused];
-    return { peer: other.address, agent: other.agent, results, sentBytes: line.sent, receivedBytes: line.received };
+    const failed = results.filter(({ detail }) => detail !== '').length;
+    trace.set({ scopes: agreed.length });
+    if (failed > 0) trace.fail(new Error(`${failed} of ${agreed.length} scopes were refused or still differ`));
+    return { ...peer, results, sentBytes: line.sent, receivedBytes: line.received };
+  } catch (error) {
+    trace.fail(error);
+    if (transfer === null) line.startFrames(); // discards whatever a rejected peer still sends
+    throw error;
   } finally {
+    trace.set({ sent_bytes: line.sent, received_bytes: line.received });
+    trace.end();
     transfer?.stop();
     try {
       await endpoint?.close();
@@ -153,9 +199,11 @@ export async function syncOverStream(
 
 async function handshake(
   line: Line,
+  auth: StreamAuth,
   own: Greeting,
+  secret: string,
   scopes: readonly string[] | Sharing,
-): Promise<{ readonly other: Greeting; readonly route: Route; readonly mine: Offered; readonly theirs: Offered }> {
+): Promise<Handshake> {
   const late = setTimeout(
     () => line.abort(new TimeoutError(`the peer did not respond within ${HANDSHAKE_MS / 1000} s`)),
     HANDSHAKE_MS,
@@ -166,13 +214,20 @@ async function handshake(
     const isAlias = greeting.address === own.address;
     if (isAlias && greeting.location === own.location && greeting.key === own.key)
       throw new Error('the peer is this same memory');
+    const exchange = await auth.authenticate(line, own, greeting);
     const other = isAlias ? { ...greeting, address: aliasOf(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
-    line.sendLine(mine);
-    const theirs = (await line.line(1)) as Offered | null;
+    if (exchange === null) line.sendLine(mine);
+    const theirs = (await (exchange?.({ ...mine, secret }) ?? line.line(1))) as (Offered & Pick<Greeting, 'secret'>) | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string'))
       throw new Error('the peer sent an invalid list of scopes');
-    return { other, route: { own: own.address, peer: other.address, isAlias }, mine, theirs };
+    return {
+      other: matches(theirs.secret, KEY) ? { ...other, secret: theirs.secret } : other,
+      authenticated: exchange !== null,
+      route: { own: own.address, peer: other.address, isAlias },
+      mine,
+      theirs,
+    };
   } finally {
     clearTimeout(late);
   }
@@ -186,8 +241,8 @@ function checkedGreeting(value: unknown): Greeting {
     throw new Error(`the peer uses protocol ${protocol}, not ${PROTOCOL}: install the same Skein version on both sides`);
   const isValid =
     matches(address, /^host:[^\s/]+\/[0-9a-f]{12}$/) &&
-    matches(key, /^[0-9a-f]{64}$/) &&
-    matches(secret, /^[0-9a-f]{64}$/) &&
+    matches(key, KEY) &&
+    matches(secret, KEY) &&
     typeof agent === 'string' &&
     (region === null || typeof region === 'string');
   if (!isValid) throw new Error('the peer sent an invalid greeting');

@@ -70,6 +70,7 @@ export class Transfer implements FrameSink {
       if (silent >= SILENT_HEARTBEATS_MAX)
         line.abort(new TimeoutError(`the peer sent nothing for ${(silent * HEARTBEAT_MS) / 1000} s`));
     }, HEARTBEAT_MS);
+    line.startFrames();
   }
 
   get pressed(): boolean {
@@ -131,7 +132,7 @@ export class Transfer implements FrameSink {
     const reason = await this.#line.ended;
     await memory.settled();
     if (isComplete) this.#report({ phase: 'done', scopesDone: this.#state.scopes });
-    else if (reason instanceof TimeoutError) throw reason;
+    else if (reason instanceof TimeoutError || reason instanceof MemoryRefused) throw reason;
   }
 
   stop(): void {

@@ -95,6 +95,13 @@ export const MEMORY_AND_FLOWS: Commands = {
         value: 'WORD',
         help: 'share: remove this word, and personal data, from the copy',
       },
+      trust: {
+        type: 'string',
+        multiple: true,
+        value: 'CARD',
+        help: 'sync, serve: accept only the peer with this card',
+        default: 'any peer',
+      },
       'on-conflict': {
         type: 'string',
         value: 'CMD',

@@ -37,6 +37,7 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   with: ['share'],
   redact: ['share'],
   'on-conflict': ['sync'],
+  trust: ['sync', 'serve'],
   member: ['encrypt', 'group'],
   quorum: ['group'],
   consensus: ['learn'],

@@ -36,7 +36,7 @@ import { embed } from './embed.ts';
 import { gc } from './gc.ts';
 import { rekey } from './rekey.ts';
 import { sync } from './sync.ts';
-import { serve } from './serve.ts';
+import { serve, traced } from './serve.ts';
 import { scopes, stats } from './stats.ts';
 import { transfer } from './transfer.ts';
 
@@ -130,8 +130,8 @@ async function run(
   const { options } = target;
   if (isMember) return asMember(action, target, { words, flags, surface, say });
   if (action === 'rekey') await refuseIfOpen(target, action);
-  if (action === 'serve') return done(await serve(options, flags));
-  if (action === 'sync') return done(await sync(options, words, flags, surface, json));
+  if (action === 'serve') return done(await traced(surface, () => serve(options, flags)));
+  if (action === 'sync') return done(await traced(surface, () => sync(options, words, flags, surface, json)));
   if (action === 'rekey') return done(await rekey(options, say));
   if (!creates && targets.length === 0) {
     if (action === 'export')

@@ -1,8 +1,16 @@
 /** `skein memory serve`: the remote end of a sync. */
-import { type MemoryOptions, sharing, type Sharing, syncOverStream } from '../../../features/memory/index.ts';
+import {
+  type MemoryOptions,
+  readCard,
+  sharing,
+  type Sharing,
+  type SyncHooks,
+  syncOverStream,
+} from '../../../features/memory/index.ts';
 import { failure } from '../../../platform/problem.ts';
+import { startTraceExport } from '../../../platform/tracing/export.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import type { ExitCode } from '../../shared/surface.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
 
 /** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
 export async function serve(options: MemoryOptions, flags: Parsed): Promise<ExitCode> {
@@ -11,8 +19,26 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
     throw failure('usage', 'skein memory serve is the remote end of a sync and cannot run in a terminal', next);
   }
   const shared = naming(sharing(options), flags.text('scope'));
-  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves');
+  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', trustedBy(flags));
   return 0;
+}
+
+/** The setting for `--trust`. */
+export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
+  const trust = flags.all('trust');
+  const invalid = trust.find((card) => readCard(card) === null);
+  if (invalid !== undefined) throw failure('usage', `--trust: "${invalid}" is not a card`, 'skein memory card (on the peer)');
+  return trust.length === 0 ? {} : { trust };
+}
+
+/** Exports the spans of `run` if the `OTEL_*` variables ask for it. */
+export async function traced(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
+  const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => void surface.stderr.write(`${detail}\n`));
+  try {
+    return await run();
+  } finally {
+    await flush();
+  }
 }
 
 /** With the scope that somebody named by its whole name, whoever the other one answers to. */

@@ -16,7 +16,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
 import { decided } from './conflicts.ts';
-import { naming } from './serve.ts';
+import { naming, trustedBy } from './serve.ts';
 import { peerIn } from './sync-peer.ts';
 import { progressOn } from './sync-progress.ts';
 
@@ -62,7 +62,7 @@ export async function sync(
     return settled > before;
   };
   const progress = progressOn(surface);
-  const hooks = { onSynced, onProgress: progress.show };
+  const hooks = { onSynced, onProgress: progress.show, ...trustedBy(flags) };
   let result: StreamSync;
   try {
     if (local !== null) {
@@ -91,7 +91,7 @@ export async function sync(
     throw failure('missing', what, 'check the peer, then run the sync again; it resumes where it stopped', details);
   }
   progress.end();
-  const { results, peer, agent, sentBytes, receivedBytes } = result;
+  const { results, peer, agent, key, authenticated, sentBytes, receivedBytes } = result;
   if (results.length === 0 && scope !== null) {
     throw failure('usage', `neither replica shares a scope ${scope} with the other`, 'skein memory scopes');
   }
@@ -102,6 +102,8 @@ export async function sync(
       schema: 'skein.memory-synced.v1',
       where,
       peer,
+      key,
+      authenticated,
       sentBytes,
       receivedBytes,
       scopes: results,
@@ -122,6 +124,7 @@ export async function sync(
         0,
       ),
       style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
+      ...(authenticated ? [] : ['the peer did not prove its key: upgrade Skein there']),
       ...(results.length > 0
         ? []
         : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),

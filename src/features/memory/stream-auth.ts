@@ -1,0 +1,102 @@
+/**
+ * Authenticates a sync stream. Each side signs both greetings, which hold fresh X25519 keys, with its memory's Ed25519 key. Everything
+ * after that carries a tag under the agreed key of its direction. design/formats/identity.md describes the exchange.
+ */
+import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { hex } from '../../core/kernel/index.ts';
+import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
+import type { Card } from './card.ts';
+import { MemoryRefused } from './errors.ts';
+import type { FrameTags, Line } from './stream-line.ts';
+
+const CONTEXT = 'skein memory stream authentication 1';
+const TAG_BYTES = 16;
+
+interface Greeting {
+  readonly address: string;
+  readonly agent: string;
+  readonly key: string;
+  readonly ephemeral?: unknown;
+}
+
+export class StreamAuth {
+  /** The public X25519 key for this side's greeting. */
+  readonly ephemeral: string;
+  readonly #crypto: Crypto;
+  readonly #keys: KeyPair;
+  readonly #agreement: KeyPair;
+  readonly #trusted: readonly Card[] | undefined;
+
+  /** Without `trusted`, every key is accepted, and so is a peer that cannot prove its key. */
+  constructor(crypto: Crypto, keys: KeyPair, trusted: readonly Card[] | undefined) {
+    this.#crypto = crypto;
+    this.#keys = keys;
+    this.#trusted = trusted;
+    this.#agreement = crypto.agreementKeyPair(randomBytes(32));
+    this.ephemeral = hex(this.#agreement.publicKey);
+  }
+
+  /**
+   * Follows the greetings. Returns the function that exchanges the last line of the handshake, or null if the peer is of a release
+   * without authentication. Throws `MemoryRefused` if either side does not accept the other.
+   */
+  async authenticate(line: Line, own: Greeting, peer: Greeting): Promise<((value: object) => Promise<unknown>) | null> {
+    if (peer.ephemeral === undefined) {
+      if (this.#trusted === undefined) return null;
+      throw denied('the peer cannot prove its key: upgrade Skein there');
+    }
+    // The agent and the address decide which private scopes a peer gets, so a key is trusted only with those on its card.
+    if (
+      this.#trusted?.some(({ key, agent, host }) => key === peer.key && agent === peer.agent && host === peer.address) === false
+    ) {
+      line.sendLine({ untrusted: true });
+      throw denied(`the peer ${peer.address} matches no trusted card: skein memory card prints its card there`);
+    }
+    const crypto = this.#crypto;
+    const theirs = bytesOf(peer.ephemeral);
+    const isUsable = theirs.length === 32 && hex(theirs) !== this.ephemeral;
+    const secret = isUsable ? crypto.agree(this.#agreement.secretKey, theirs) : null;
+    if (secret === null) throw denied('the peer sent an invalid session key');
+    // The order of the greetings gives each direction its own signature and key.
+    const transcript = (...greetings: Greeting[]): Buffer => Buffer.from(`${CONTEXT}\n${JSON.stringify(greetings)}`);
+    const [outgoing, incoming] = [transcript(own, peer), transcript(peer, own)];
+    const keyFor = (bytes: Buffer): Uint8Array => crypto.derive(secret, crypto.hash(bytes), Buffer.from(CONTEXT), 32);
+    const tags = frameTags(keyFor(outgoing), keyFor(incoming));
+    line.authenticate(tags);
+    line.sendLine({ signature: hex(crypto.sign(this.#keys.secretKey, outgoing)) });
+    const { signature, untrusted } = Object(await line.line(1)) as Record<string, unknown>;
+    if (untrusted === true) throw denied('the peer does not trust this memory: give it the output of skein memory card');
+    if (!crypto.verify(bytesOf(peer.key), incoming, bytesOf(signature)))
+      throw denied(`the peer did not prove that it holds the key ${peer.key}`);
+    return async (value) => {
+      line.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) });
+      const { value: received = null, tag } = Object(await line.line(2)) as Record<string, unknown>;
+      const failure = tags.check(Buffer.from(JSON.stringify(received)), bytesOf(tag));
+      if (failure !== null) throw failure;
+      return received;
+    };
+  }
+}
+
+/** A tag covers the frame's position, so a frame that is dropped, repeated or moved fails like one that is changed. */
+function frameTags(sendKey: Uint8Array, receiveKey: Uint8Array): FrameTags {
+  let [sent, received] = [0, 0];
+  const tagOf = (key: Uint8Array, position: number, bytes: Uint8Array): Buffer =>
+    createHmac('sha256', key).update(`${position}\n`).update(bytes).digest().subarray(0, TAG_BYTES);
+  return {
+    bytes: TAG_BYTES,
+    next: (bytes) => tagOf(sendKey, sent++, bytes),
+    check: (bytes, tag) =>
+      tag.length === TAG_BYTES && timingSafeEqual(tag, tagOf(receiveKey, received++, bytes))
+        ? null
+        : denied('data from the peer was changed in transit'),
+  };
+}
+
+function bytesOf(text: unknown): Buffer {
+  return Buffer.from(typeof text === 'string' ? text : '', 'hex');
+}
+
+function denied(message: string): MemoryRefused {
+  return new MemoryRefused('denied', message);
+}

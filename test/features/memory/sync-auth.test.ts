@@ -1,0 +1,91 @@
+/** Authentication and tracing of a sync over a stream. */
+import { Transform } from 'node:stream';
+import { trace } from '@opentelemetry/api';
+import { TracerProvider } from '@opentelemetry/sdk-trace';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { memoryIdentity } from '../../../src/features/memory/index.ts';
+import { openMemory, readCard, sharing, syncOverStream } from '../../../src/index.ts';
+import { skein } from '../../surfaces/cli/fake.ts';
+import { temporary } from '../run/repositories.ts';
+
+async function replica(text) {
+  const options = { home: temporary('sync-auth') };
+  const memory = await openMemory(options);
+  await memory.learn({ text });
+  await memory.close();
+  const secret = async () => Buffer.from((await memoryIdentity(options)).secret).toString('hex');
+  return { options, card: memory.card, key: readCard(memory.card).key, secret };
+}
+
+const unchanged = (chunk) => chunk;
+const inGreeting = (fields) => (chunk, i) => (i === 0 ? `${JSON.stringify({ ...JSON.parse(chunk), ...fields })}\n` : chunk);
+
+/** `up` and `down` edit each write of the asking and of the serving side. A side's outcome is its result or its error message. */
+async function sync(a, b, { asks = {}, serves = {}, up = unchanged, down = unchanged } = {}) {
+  const wire = (edit, seen = []) =>
+    Object.assign(new Transform({ transform: (chunk, _, done) => done(null, edit(chunk, seen.push(chunk) - 1)) }), { seen });
+  const [there, back] = [wire(up), wire(down)];
+  const side = ({ options }, readable, writable, role, hooks) =>
+    syncOverStream({ readable, writable }, options, sharing(options), role, hooks).catch((error) => error.message);
+  const [asked, served] = await Promise.all([side(a, back, there, 'asks', asks), side(b, there, back, 'serves', serves)]);
+  return { asked, served, revealed: back.seen.join('') };
+}
+
+describe('a sync over a stream', { timeout: 120_000 }, () => {
+  let [a, b] = [];
+  beforeEach(async ({ annotate }) => {
+    await annotate('opens two stores several times');
+    [a, b] = [await replica('one'), await replica('two')];
+  }, 120_000);
+
+  it('proves both keys, and shares the secret between peers that trust each other', async () => {
+    const { asked, served } = await sync(a, b, { asks: { trust: [b.card] }, serves: { trust: [a.card] } });
+    expect(asked).toMatchObject({ authenticated: true, key: b.key, results: [{ outcome: 'merged' }] });
+    expect(served).toMatchObject({ authenticated: true, key: a.key });
+    expect(await a.secret()).toBe(await b.secret());
+  });
+
+  it('gives no scopes and no secret to a peer that matches no card', async () => {
+    for (const trust of [[], [b.card], [a.card.replace('@', '2@')]]) {
+      const { asked, served, revealed } = await sync(a, b, { serves: { trust } });
+      expect(asked).toContain('does not trust this memory');
+      expect(served).toContain('matches no trusted card');
+      expect(revealed).not.toMatch(new RegExp(`scopes|${await b.secret()}`));
+    }
+  });
+
+  it('rejects a greeting with a key that the peer does not hold, or with a bad session key', async () => {
+    expect((await sync(a, b, { up: inGreeting({ key: b.key }) })).served).toContain('did not prove');
+    for (const ephemeral of [null, 'x', '0'.repeat(64)])
+      expect((await sync(a, b, { up: inGreeting({ ephemeral }) })).served).toContain('invalid session key');
+  });
+
+  it('fails if the scopes are changed, or a frame is changed or repeated', async () => {
+    for (const up of [
+      (chunk, i) => (i === 2 ? String(chunk).replace('"only":false', '"only":true') : chunk),
+      (chunk, i) => (i === 4 ? chunk.map((byte, at) => (at === 2 ? byte ^ 1 : byte)) : chunk),
+      (chunk, i) => (i === 3 ? Buffer.concat([chunk, chunk]) : chunk),
+    ])
+      expect((await sync(a, b, { up })).served).toContain('changed in transit');
+  });
+
+  it('accepts the greeting of an earlier release, unless cards are given', async () => {
+    const earlier = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
+    expect((await sync(a, b, { ...earlier, serves: { trust: [a.card] } })).served).toContain('cannot prove its key');
+    expect((await sync(a, b, earlier)).asked).toMatchObject({ authenticated: false, results: [{ outcome: 'merged' }] });
+  });
+
+  it('takes --trust, and makes one trace of both sides', async () => {
+    const spans = {};
+    const onEnd = (span) => (spans[span.name] = span);
+    trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, forceFlush: async () => {} }] }));
+    onTestFinished(() => trace.disable());
+    const run = (card) =>
+      skein(['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card], { tty: 'none' }).done;
+    expect([(await run('nonsense')).code, (await run(a.card)).code]).toEqual([2, 4]);
+    expect(spans['sync memory'].status.message).toContain('matches no trusted card');
+    expect(JSON.parse((await run(b.card)).out)).toMatchObject({ authenticated: true, key: b.key });
+    expect(spans['serve memory'].parentSpanContext.spanId).toBe(spans['sync memory'].spanContext().spanId);
+    expect(spans['serve memory'].attributes).toMatchObject({ 'skein.sync.key': a.key, 'skein.sync.scopes': 1 });
+  });
+});
