@@ -185,8 +185,10 @@ export function erasureTests(newPlace) {
       for (const [name, content] of Object.entries({ proof, keys })) writeFileSync(join(directory, name), content);
       return JSON.parse((await runCli(['proof', '--check', join(directory, 'proof'), '--keys', join(directory, 'keys')])).out);
     };
-    const { sound, facts } = await check(out);
+    const { sound, facts, sent } = await check(out);
     expect(sound).toBe(true);
+    for (const { type } of [Echo, Told])
+      expect(sent).toContainEqual(expect.objectContaining({ agent: 'desk', type, data: { text: 'Quixobar' } }));
     const fromPowerShell = Buffer.from(`\uFEFF${out.replaceAll('\n', '\r\n')}`, 'utf16le');
     expect(await check(fromPowerShell)).toMatchObject({ sound: true });
     for (const [kind, said] of [

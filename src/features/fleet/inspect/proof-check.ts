@@ -10,6 +10,7 @@ import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts'
 import { digestOfLeaves, leafOf } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
 import { MESSAGE_PROOF, type MessageProof } from './proof.ts';
+import { type SentMessage, sentMessages, type SignedRecord } from './proof-senders.ts';
 
 export interface ProvedFact {
   readonly time: number;
@@ -20,7 +21,12 @@ export interface ProvedFact {
 }
 
 export type ProofVerdict =
-  | { readonly sound: true; readonly signedBy: readonly string[]; readonly facts: readonly ProvedFact[] }
+  | {
+      readonly sound: true;
+      readonly signedBy: readonly string[];
+      readonly facts: readonly ProvedFact[];
+      readonly sent: readonly SentMessage[];
+    }
   | { readonly sound: false; readonly finding: string };
 
 const SALT = /^[A-Za-z0-9+/]{24}$/;
@@ -34,14 +40,21 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
     const keys = readKeys(trusted ?? proof.keys.join('\n'));
     const signers = new Set<string>();
     const open = (entry: EntryProof): OpenedEntry => openEntry(entry, keys, signers);
+    const records: SignedRecord[] = [];
     const facts = [
-      ...proof.commits.flatMap(({ entry, parts }) => factsOfCommit(open(entry), parts, proof.blobs)),
+      ...proof.commits.flatMap(({ entry, parts }) => {
+        const opened = open(entry);
+        const found = factsOfCommit(opened, parts, proof.blobs);
+        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer };
+        for (const { kind, ...fact } of found) records.push({ ...by, ...fact, table: kind });
+        return found;
+      }),
       ...proof.entries.map(open).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
     ];
     must(facts.length > 0, 'it proves nothing');
     for (const [name, content] of Object.entries(proof.blobs))
       must(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
-    return { sound: true, signedBy: [...signers], facts: facts.toSorted((a, b) => a.time - b.time) };
+    return { sound: true, signedBy: [...signers], facts: facts.toSorted((a, b) => a.time - b.time), sent: sentMessages(records) };
   } catch (error) {
     return { sound: false, finding: error instanceof Unsound ? error.message : `it is malformed: ${messageOf(error)}` };
   }
@@ -49,6 +62,7 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
 
 interface OpenedEntry {
   readonly header: LedgerHeader;
+  readonly signer: string;
   readonly body: Json;
 }
 
@@ -64,8 +78,9 @@ function openEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<str
   const leaf = ledgerLeafOfHash(bytes(proof.header), bodyHash, sha256);
   const isIncluded = checkInclusion({ index, size, root, leaf, path: proof.path.map(bytes) }, sha256).ok;
   must(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
-  signers.add(noteKey(opened.key, sha256));
-  return { header, body: proof.body === null ? '(erased)' : bodyOf(bytes(proof.body)) };
+  const signer = noteKey(opened.key, sha256);
+  signers.add(signer);
+  return { header, signer, body: proof.body === null ? '(erased)' : bodyOf(bytes(proof.body)) };
 }
 
 function bodyOf(bytes: Buffer): Json {

@@ -14,7 +14,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const [id, file] = [flags.words[0], flags.text('check')];
   if ((id === undefined) === (file === null))
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
-  if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')));
+  const sender = flags.text('sender');
+  if (sender !== null && (file === null || flags.text('keys') === null))
+    throw failure('usage', '--sender requires --check and --keys', 'skein help proof');
+  if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')), sender);
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id),
   ).catch((error: unknown) => {
@@ -25,15 +28,22 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   return proof.missing.length === 0 ? 0 : 1;
 }
 
-function check(proof: string, keys: string | null): Reply {
+function check(proof: string, keys: string | null, sender: string | null): Reply {
   const verdict = checkMessageProof(proof, keys);
+  const sent = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
+  const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
     if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
+    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows nothing that ${clean(sender)} sent`)];
     return [
-      ...verdict.facts.map(
+      ...(sender === null ? verdict.facts : []).map(
         ({ time, kind, key, value }) =>
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
+      ...sent.flatMap(({ time, agent, id, type, data, signedBy }) => [
+        `${iso(time)}  ${clean(`${agent} ${type === null ? 'replied to' : `sent ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+        style.paint('dim', `  its host signed with ${clean(signedBy)}`),
+      ]),
       style.paint('strong', 'the proof holds'),
       ...verdict.signedBy.map((key) => `signed by ${clean(key)}`),
       ...(keys === null
@@ -42,8 +52,8 @@ function check(proof: string, keys: string | null): Reply {
     ];
   };
   return {
-    document: { schema: 'skein.proof-check.v1', ...verdict, keysTrusted: keys !== null },
+    document: { schema: 'skein.proof-check.v1', ...verdict, ...(verdict.sound && { sent }), keysTrusted: keys !== null },
     text,
-    exit: verdict.sound ? 0 : 1,
+    exit: verdict.sound && !lacksSender ? 0 : 1,
   };
 }

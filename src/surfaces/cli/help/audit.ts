@@ -56,6 +56,11 @@ export const AUDIT: Commands = {
         help: 'With --check: trusted public keys, one per line',
         default: 'those in the proof',
       },
+      sender: {
+        type: 'string',
+        value: 'AGENT',
+        help: 'With --check and --keys: list what this agent sent; exit with 1 if nothing',
+      },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },

@@ -1,0 +1,66 @@
+/**
+ * Attributes the messages in a proof to the agents that sent them. Only a record that the sender's own host signed counts: a receiver
+ * could write any name into its copy. Pure.
+ */
+import type { Json } from '../../../core/kernel/index.ts';
+
+/** A record of the flow actor in a verified commit. */
+export interface SignedRecord {
+  /** The id of the host whose ledger has it. */
+  readonly host: string;
+  readonly signer: string;
+  readonly time: number;
+  readonly table: string;
+  readonly key: string | null;
+  readonly value: Json;
+}
+
+export interface SentMessage {
+  readonly time: number;
+  readonly agent: string;
+  /** `reply`: the result of the message `id`, returned to another partition. */
+  readonly kind: 'message' | 'reply';
+  readonly id: string;
+  /** The contract; null for a reply. */
+  readonly type: string | null;
+  readonly data: Json;
+  /** The key of the ledger in which the sender's host recorded it. */
+  readonly signedBy: string;
+  /** The other partitions that it was sent to. */
+  readonly toPartitions: readonly number[];
+}
+
+/** A transfer writes `.` for the address of its own host. */
+const AGENT_ADDRESS = /^(?:\.|host:[^/]+\/([0-9a-f]{12}))\/flow\/(.+)$/;
+
+export function sentMessages(records: readonly SignedRecord[]): SentMessage[] {
+  const copies = records.toSorted((a, b) => a.time - b.time).flatMap((record) => copyIn(record) ?? []);
+  const groups = Map.groupBy(copies, ({ kind, id, agent, type, signedBy }) => JSON.stringify([kind, id, agent, type, signedBy]));
+  return [...groups.values()].map((same) => ({
+    ...same[0]!,
+    toPartitions: [...new Set(same.flatMap((copy) => copy.toPartitions))],
+  }));
+}
+
+function copyIn({ host, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
+  if (!['payload', 'output', 'outbound'].includes(table)) return null;
+  const toPartitions = table === 'outbound' ? [Number.parseInt(key!, 10)] : [];
+  const record = fieldsOf(value);
+  if (table === 'outbound' && record['is'] === 'ended') {
+    const [item, data] = [record['key'] as string, fieldsOf(record['ending'])['value']];
+    const reply = { agent: item.slice(0, -33), kind: 'reply', id: item.slice(-32), type: null } as const;
+    return data === undefined ? null : { time, ...reply, data, signedBy, toPartitions };
+  }
+  const { id, type, source, data = null } = table === 'payload' ? record : fieldsOf(record['message']);
+  if (typeof id !== 'string' || typeof type !== 'string' || typeof source !== 'string') return null;
+  const [, sourceHost = host, agent] = AGENT_ADDRESS.exec(source) ?? [];
+  if (agent === undefined) return null;
+  // A receiver puts its own address into the source, but a generated id still begins with the host that created the message.
+  const isOriginal = sourceHost === host && (table === 'outbound' || id.startsWith(host));
+  return isOriginal ? { time, agent, kind: 'message', id, type, data, signedBy, toPartitions } : null;
+}
+
+/** A small message is stored as JSON text. */
+function fieldsOf(value: Json | undefined): Partial<Record<string, Json>> {
+  return Object(typeof value === 'string' ? JSON.parse(value) : value) as Partial<Record<string, Json>>;
+}
