@@ -30,6 +30,16 @@ export default function admissionBench(): readonly Measurement[] {
     baseline: { name: 'first come, first served', samples: [figure(fcfs) / 1000] },
     ...(ratio === undefined ? {} : { target: { ratio } }),
   });
+  // Reputation as the weight. The light clients' scores are spread evenly from 0.3 to 0.8, and each round gives the heavy one another.
+  const weighted = [0.3, 0.55, 0.8].map((heavy) =>
+    admit(requests, 'market', (client) => 2 * (client === 'heavy' ? heavy : 0.3 + Number(client.split(' ')[1]) / 28)),
+  );
+  const byScore = (name: string, figure: Figure): Measurement => ({
+    name: `Weighted by reputation: ${name}`,
+    unit: 's',
+    samples: weighted.map((served) => figure(served) / 1000),
+    baseline: { name: 'equal weights', samples: [figure(market) / 1000] },
+  });
   return [
     compare(
       'Time to first token, p95 of the light clients',
@@ -47,5 +57,14 @@ export default function admissionBench(): readonly Measurement[] {
     ),
     compare('Time to first token, mean of all requests', mean),
     compare('Time until the last response ends', end, 1.02),
+    byScore(
+      'p95 of the light clients',
+      p95(({ isHeavy }) => !isHeavy),
+    ),
+    byScore(
+      'p95 of critical requests',
+      p95(({ isCritical }) => isCritical),
+    ),
+    byScore('mean of all requests', mean),
   ];
 }

@@ -21,6 +21,8 @@ interface Case {
   readonly count: number;
   /** One earlier run on other tasks has given the agents a reputation. */
   readonly hasHistory?: boolean;
+  /** The agents as they were in that run, if they have changed since. */
+  readonly earlier?: readonly ScriptedAgent[];
   readonly hasTarget?: boolean;
   readonly isIndependent?: boolean;
   readonly attemptsMax?: number;
@@ -55,7 +57,7 @@ function play(
 }
 
 function afterOneRun(seed: string, one: Case): ScriptedAgent[] {
-  const earlier = play(`${seed}/earlier`, one, 'adaptive');
+  const earlier = play(`${seed}/earlier`, { ...one, agents: one.earlier ?? one.agents }, 'adaptive');
   const known = reputations(historyOf(earlier.view).attempts, new Map(), earlier.now);
   return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: standingOf(known.get(agent.name)!) } : agent));
 }
@@ -97,6 +99,21 @@ function stealing(): Measurement {
   return { name: 'One slow agent: duration of the run', unit: 'min', samples: minutes('adaptive'), baseline };
 }
 
+/** The score as a tie-breaker, against the same rules without it. */
+function withScores(): Measurement[] {
+  const priced = (skills: readonly number[]): ScriptedAgent[] => skills.map((skill, i) => ({ ...MEDIUM, name: `a${i}`, skill }));
+  const unequal = priced([0.55, 0.75, 0.92]);
+  return [
+    { name: 'mixed pool', agents: MIXED },
+    { name: 'one price', agents: unequal },
+    { name: 'equal agents', agents: priced([0.75, 0.75, 0.75]) },
+    { name: 'best and worst have swapped', agents: priced([0.92, 0.75, 0.55]), earlier: unequal },
+  ].flatMap((pool) => {
+    const one = { ...pool, count: 60, hasHistory: true };
+    return compared(`With scores, ${one.name}`, results(one, 'reputation'), results(one, 'adaptive'), '`adaptive`');
+  });
+}
+
 export default function bench(): Measurement[] {
   const warm = CASES[0]!;
   const adaptive = results(warm, 'adaptive');
@@ -110,5 +127,6 @@ export default function bench(): Measurement[] {
     ...compared('The same with `cheapest`', results(warm, 'cheapest'), longer, 'round robin, 4 attempts'),
     ...compared('Mixed pool, after one run, against its best agent', adaptive, largeAlone, 'large alone'),
     stealing(),
+    ...withScores(),
   ];
 }

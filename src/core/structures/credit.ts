@@ -2,9 +2,14 @@
  * Who gets the credit when several did the same: the exact Shapley value of the coverage game, in which a coalition is worth
  * the weight of the items that at least one of its members covers. There the value has a closed form: every item is shared
  * evenly among those who cover it, so nothing is sampled and a million items take milliseconds.
+ * `shapleyValues` solves games without a closed form.
  * It knows nothing of agents' names or of what an item is. Source: L. S. Shapley, A Value for n-Person Games, 1953.
  */
-import { assert } from '../kernel/index.ts';
+import { assert, type Random } from '../kernel/index.ts';
+
+const EXACT_PLAYERS_MAX = 12;
+/** The standard error of a value is then at most 1.6 % of the range of its marginal contributions. */
+const SAMPLED_ORDERS = 1000;
 
 /** Player `player[k]` covers item `item[k]`. A pair that is given twice counts once, an item that nobody covers for nobody. */
 export interface Coverage {
@@ -50,4 +55,46 @@ export function coverageShares({ players, items, player, item, weight }: Coverag
     for (let k = from; k < distinct; k++) shares[covering[k]!]! += share;
   }
   return shares;
+}
+
+/** The worth of a coalition, given as one flag for each player. The array is reused. */
+export type Worth = (isMember: Uint8Array) => number;
+
+/**
+ * The Shapley values of any game: exact for up to 12 players, and otherwise the mean over random orders of arrival (Castro, Gómez and
+ * Tejada, 2009). Either way they sum to what all players together add.
+ */
+export function shapleyValues(players: number, worth: Worth, random: Random): Float64Array {
+  if (players <= EXACT_PLAYERS_MAX) return exactValues(players, worth);
+  const [sums, isMember] = [new Float64Array(players), new Uint8Array(players)];
+  const order = Array.from({ length: players }, (_, player) => player);
+  for (let sample = 0; sample < SAMPLED_ORDERS; sample++) {
+    let before = worth(isMember.fill(0));
+    for (let i = 0; i < players; i++) {
+      const drawn = i + random.below(players - i);
+      const player = order[drawn]!;
+      order[drawn] = order[i]!;
+      order[i] = player;
+      isMember[player] = 1;
+      const after = worth(isMember);
+      sums[player]! += after - before;
+      before = after;
+    }
+  }
+  return sums.map((sum) => sum / SAMPLED_ORDERS);
+}
+
+function exactValues(players: number, worth: Worth): Float64Array {
+  // By the size of a coalition: the probability that exactly its other members arrive before a given one.
+  const weights = [0, 1 / players];
+  for (let size = 1; size < players; size++) weights.push((weights[size]! * size) / (players - size));
+  const [values, worths, isMember] = [new Float64Array(players), new Float64Array(1 << players), new Uint8Array(players)];
+  for (let coalition = 0; coalition < worths.length; coalition++) {
+    for (let player = 0; player < players; player++) isMember[player] = (coalition >> player) & 1;
+    worths[coalition] = worth(isMember);
+    const weight = weights[isMember.reduce((size, flag) => size + flag, 0)]!;
+    for (let player = 0; player < players; player++)
+      if (isMember[player] === 1) values[player]! += weight * (worths[coalition]! - worths[coalition ^ (1 << player)]!);
+  }
+  return values;
 }

@@ -25,7 +25,7 @@ export function planRouting(
   agents: readonly work.AgentSpec[],
   tasks: readonly work.TaskSpec[],
 ): Outcome<Pick<work.RunSpec, 'routing'>> {
-  const { routing: strategy = 'adaptive', senior } = request;
+  const { routing: strategy = 'reputation', senior } = request;
   if (!ROUTING_STRATEGIES.includes(strategy))
     return refuse('usage', `"${strategy}" is not a routing strategy`, [], `use one of ${ROUTING_STRATEGIES.join(', ')}`);
   if (agents.length === 0) return { ok: true, value: {} }; // a plan needs none; `run` asks for one before it starts anything

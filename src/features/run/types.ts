@@ -238,7 +238,7 @@ export interface RunRequest {
   readonly regenerate?: { readonly command: string; readonly paths: readonly string[]; readonly timeoutMs?: number };
   /** An agent that compares each diff with its task and can hold it for review. */
   readonly reviewer?: AgentChoice;
-  /** How tasks are assigned to agents, like `--routing`. Default: `adaptive`. */
+  /** How tasks are assigned to agents, like `--routing`. Default: `reputation`. */
   readonly routing?: work.RoutingStrategy;
   /** An agent that gets one more attempt at a task that has used all of its own, like `--senior`. It may be one of `agents`. */
   readonly senior?: AgentChoice;

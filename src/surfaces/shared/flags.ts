@@ -174,9 +174,9 @@ export const RUN: Flags = {
   routing: {
     type: 'string',
     value: 'STRATEGY',
-    choices: ['adaptive', 'cheapest', 'round-robin'],
-    help: 'How tasks are assigned to several agents: `adaptive`, `cheapest` or `round-robin`',
-    default: 'adaptive',
+    choices: ['reputation', 'adaptive', 'cheapest', 'round-robin'],
+    help: 'How tasks are assigned to several agents: `reputation`, `adaptive`, `cheapest` or `round-robin`',
+    default: 'reputation',
   },
   senior: {
     type: 'string',

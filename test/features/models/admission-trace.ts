@@ -27,7 +27,11 @@ interface Asked extends inference.Ask, Pick<Served, 'isHeavy' | 'isCritical'> {
 }
 
 /** `fcfs` is the same router and budget with all requests in one queue and no bids. */
-export function admit(requests: readonly Conversation[], policy: 'market' | 'fcfs'): Served[] {
+export function admit(
+  requests: readonly Conversation[],
+  policy: 'market' | 'fcfs',
+  weightOf: (client: string) => number = () => 1,
+): Served[] {
   const router = new Router<Asked>({ servers: SERVERS, atOnce: 32, cacheBlocks: CACHE_BLOCKS, waitingMax: requests.length });
   const replicas = Array.from({ length: SERVERS }, () => new Replica(CACHE_BLOCKS));
   for (const server of replicas.keys()) router.setBudget(server, KV_TOKENS);
@@ -63,7 +67,7 @@ export function admit(requests: readonly Conversation[], policy: 'market' | 'fcf
     const client = { caller: isHeavy ? 'heavy' : `light ${conversation % LIGHT_CLIENTS}`, bid: isCritical ? BID : 0 };
     const size = { blocks, tokens: tokens + outputTokens, tokensMin: tokens };
     router.ask({
-      ...(policy === 'market' ? client : { caller: '' }),
+      ...(policy === 'market' ? { ...client, weight: weightOf(client.caller) } : { caller: '' }),
       ...size,
       model: '',
       isStream: true,

@@ -30,6 +30,25 @@ describe('reputation', { timeout: 120_000 }, () => {
     expect((await run(top, 'echo > a', '--quarantine', '1')).tasks).toMatchObject([{ state: 'landed' }]);
   });
 
+  it('falls for a change that a later task had to repair, and stays there when the run is dropped', async ({ annotate }) => {
+    await annotate('runs three attempts');
+    const agents = {
+      author: { command: 'echo wrong > lib.txt' },
+      user: { command: 'if test -e app.txt; then echo right > lib.txt; else echo app > app.txt; fi' },
+    };
+    const top = repository('reputation-repaired', {
+      'skein.yaml': JSON.stringify({ checks: ['true'], agents }),
+      'tasks.md': '- [ ] Library (id: lib, agent: author)\n- [ ] App (needs: lib, agent: user) (checks: grep right lib.txt)\n',
+    });
+    expect(await typed(top, 'run', 'tasks.md', '--agent', 'author', '--agent', 'user', '--no-sandbox')).toMatchObject({
+      landed: 2,
+    });
+    await typed(top, 'runs', 'drop', '1', '--force');
+    const { reputation } = await typed(top, 'agents', 'show', 'author');
+    expect(reputation).toMatchObject({ landed: 1, repaired: 1, failures: 1, builtOn: 0, shares: 1 });
+    expect(reputation.score).toBeLessThan(0.5);
+  });
+
   it('leaves out a damaged store and a damaged file, and a run still starts', async () => {
     const top = repository('reputation-damaged', { readme: '' });
     await run(top, 'echo > a');

@@ -21,6 +21,7 @@ export interface RouteReason {
     | 'pinned'
     | 'only-agent'
     | 'turn'
+    | 'reputation'
     | 'cost'
     | 'exploration'
     | 'critical-path'

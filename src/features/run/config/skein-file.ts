@@ -246,7 +246,7 @@ export const SkeinFile = Type.Object(
       ),
     ),
     routing: option(
-      'How tasks are assigned to several agents. Default: `adaptive`.',
+      'How tasks are assigned to several agents. Default: `reputation`.',
       Type.Unsafe<RoutingStrategy>({ type: 'string', enum: [...ROUTING_STRATEGIES] }),
     ),
     agents: option(

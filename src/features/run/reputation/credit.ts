@@ -4,7 +4,8 @@
  */
 import type { RunView } from '../types.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { coverageShares } from '../../../core/structures/credit.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
+import { coverageShares, shapleyValues, type Worth } from '../../../core/structures/credit.ts';
 
 export interface Credit {
   /** Distinct items closed by what landed. The shares sum to it. */
@@ -17,6 +18,28 @@ export interface Credit {
 
 /** Vetted and not refused: it did the work, whether or not a rival's change was the one that landed. */
 const SOUND: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
+/** The part of a task's worth that a coalition earns only as far as it has also done the task's prerequisites. */
+const DEPENDENT_PART = 0.25;
+
+/** The Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
+export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
+  const items = [task, ...prerequisites].map(closersOf);
+  const agents = [...new Set(items.flat(2))];
+  const [own, ...needed] = items.map((closers): Worth => {
+    const alike = Map.groupBy(
+      closers.map((names) => names.map((name) => agents.indexOf(name))),
+      String,
+    );
+    const groups = [...alike.values()].map((same) => ({ players: same[0]!, count: same.length }));
+    return (isMember) =>
+      groups.reduce((sum, { players, count }) => sum + (players.some((i) => isMember[i] === 1) ? count : 0), 0) / closers.length;
+  });
+  const worth: Worth = (isMember) =>
+    own!(isMember) * (1 - DEPENDENT_PART + needed.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
+  // Seeded by the task, so that every read gives the same score.
+  const values = shapleyValues(agents.length, worth, seededRandom(task.spec.id));
+  return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
+}
 
 export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
   const agents = new Map<string, number>();
@@ -51,4 +74,13 @@ export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
       .map((agent, at) => ({ agent, share: shares[at]! }))
       .toSorted((a, b) => b.share - a.share || (a.agent < b.agent ? -1 : 1)),
   };
+}
+
+/** For each item of a landed task, the agents that closed it. Without a judge the task is one item, which the landed change closes. */
+function closersOf({ attempts }: work.TaskRecord): string[][] {
+  const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
+  const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
+  for (const { agent, outcome, vet } of attempts)
+    if (SOUND.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+  return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
 }

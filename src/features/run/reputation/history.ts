@@ -5,7 +5,7 @@ import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
 import { commitMessage } from '../core/landing/commit-message.ts';
 import type { RunView } from '../types.ts';
 import { definitionOf, isCapability } from './card.ts';
-import { creditOf } from './credit.ts';
+import { taskShares } from './credit.ts';
 
 /** This is stored when a run is dropped. */
 export interface RunHistory {
@@ -46,13 +46,21 @@ export interface Landing {
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
   /** Ids of the landed attempts of the tasks that it depends on. */
   readonly builtOn: readonly string[];
+  /** Ids of the landed attempts that it had to repair. Earlier releases did not record them. */
+  readonly repaired?: readonly string[];
+}
+
+interface Landed {
+  readonly id: string;
+  readonly task: work.TaskRecord;
+  readonly attempt: work.AttemptRecord;
 }
 
 export function historyOf({ run, tasks }: RunView): RunHistory {
-  const landedIds = new Map(
+  const landings = new Map(
     tasks.flatMap((task) => {
       const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
-      return landed === undefined ? [] : [[task.spec.id, attemptId(run, task, landed)] as const];
+      return landed === undefined ? [] : [[task.spec.id, { id: attemptId(run, task, landed), task, attempt: landed }] as const];
     }),
   );
   const attempts = tasks.flatMap((task) => {
@@ -71,7 +79,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
         after: [...failed].filter((other) => other !== agent),
         capabilities: task.spec.capabilities ?? [],
         cost,
-        ...(verdict === 'success' ? { landing: landingOf(run, task, attempt, landedIds) } : {}),
+        ...(verdict === 'success' ? { landing: landingOf(run, task, attempt, landings) } : {}),
       };
       tried.add(agent);
       if (verdict === 'failure') failed.add(agent);
@@ -86,8 +94,8 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
 export function isRunHistory(value: unknown): value is RunHistory {
   const isAmount = (amount: unknown): boolean => typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
   const areTexts = (texts: readonly unknown[]): boolean => texts.every((text) => typeof text === 'string');
-  const isLanding = ({ commit, key, subject, since, shares, builtOn }: Landing): boolean =>
-    areTexts([commit, key, subject, ...builtOn]) && isAmount(since) && shares.every(({ share }) => isAmount(share));
+  const isLanding = ({ commit, key, subject, since, shares, builtOn, repaired = [] }: Landing): boolean =>
+    areTexts([commit, key, subject, ...builtOn, ...repaired]) && isAmount(since) && shares.every(({ share }) => isAmount(share));
   const isAttempt = ({ id, task, agent, at, after, capabilities, cost, landing }: AttemptHistory): boolean =>
     areTexts([id, task, agent, ...after]) &&
     capabilities.every(isCapability) &&
@@ -118,20 +126,45 @@ function landingOf(
   run: work.RunRecord,
   task: work.TaskRecord,
   attempt: work.AttemptRecord,
-  landedIds: ReadonlyMap<string, string>,
+  landings: ReadonlyMap<string, Landed>,
 ): Landing {
   const message = commitMessage({ run: run.spec, task: task.spec, attempt });
-  // Without a judge the task is a single item, which the landed change covers.
-  const { items, shares } = creditOf({ tasks: [task] });
+  const needed = task.spec.needs.flatMap((need) => landings.get(need) ?? []);
   return {
     commit: task.commit ?? '',
     key: `${run.spec.run} ${/^Skein-Task: (.*)$/m.exec(message)![1]}`,
     subject: message.split('\n', 1)[0]!,
     since: attempt.startedAt,
-    shares:
-      items === 0
-        ? [{ agent: attempt.agent, share: 1 }]
-        : shares.flatMap(({ agent, share }) => (share > 0 ? [{ agent, share: share / items }] : [])),
-    builtOn: task.spec.needs.flatMap((need) => landedIds.get(need) ?? []),
+    shares: taskShares(
+      task,
+      needed.flatMap((each) => (verdictOf(each.attempt) === 'success' ? each.task : [])),
+    ),
+    builtOn: needed.map(({ id }) => id),
+    repaired: repairedBy(task, attempt, landings),
   };
+}
+
+/**
+ * The earlier changes that broke this task: it failed only its own new checks, and then landed with the same edits plus rewritten lines
+ * in files of those changes. A task that breaks an existing test and then adapts it blames nobody.
+ */
+function repairedBy({ attempts }: work.TaskRecord, landed: work.AttemptRecord, landings: ReadonlyMap<string, Landed>): string[] {
+  const rejected = attempts.findLast(({ outcome }) => outcome === 'refused');
+  if (rejected === undefined || landed.filesTotal > landed.files.length) return [];
+  const isOwnCheck = ({ rule, detail }: work.Violation): boolean =>
+    rule === 'task-check-failed' ? detail.startsWith('task check: ') : rule === 'test-failed' && detail.endsWith(' (new)');
+  const causes = rejected.violations.filter(({ rule }) => rule !== 'green-turned-red');
+  const isKept = ({ path, added, removed }: work.FileChange): boolean =>
+    landed.files.some((file) => file.path === path && file.added === added && file.removed === removed);
+  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isKept)) return [];
+  const touches = ({ files }: work.AttemptRecord, path: string): boolean => files.some((file) => file.path === path);
+  const endOf = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
+  const earlier = [...landings.values()]
+    .filter((each) => endOf(each) <= (rejected.endedAt ?? 0))
+    .toSorted((a, b) => endOf(b) - endOf(a));
+  const causers = landed.files
+    .filter(({ path }) => !touches(rejected, path))
+    .map(({ path, removed }) => (removed === 0 ? undefined : earlier.find(({ attempt }) => touches(attempt, path))?.id));
+  // Any other edit could be what made the checks pass.
+  return causers.every((id) => id !== undefined) ? [...new Set(causers)] : [];
 }

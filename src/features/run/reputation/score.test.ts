@@ -73,6 +73,39 @@ describe('reputation', () => {
     for (const [i, { shares }] of [a!, b!, c!].entries()) expect(shares * 30).toBeCloseTo([10 / 3, 25 / 3, 55 / 3][i]!, 12);
   });
 
+  it.each([2, 12, 13, 60])('shares a quarter of a task among the %i agents that it took, the same on every read', (count) => {
+    const names = Array.from({ length: count - 1 }, (_, i) => `agent ${i}`);
+    const tasks = [...names.map((agent) => taskOf(agent, [{ agent }])), taskOf('last', [{ agent: 'last' }], names)];
+    const { shares } = runOf(tasks).attempts.at(-1)!.landing!;
+    expect(shares).toHaveLength(count);
+    expect(shares.reduce((sum, { share }) => sum + share, 0)).toBeCloseTo(1, 9);
+    // Four standard errors where the values are sampled.
+    const tolerance = count <= 12 ? 1e-9 : Math.sqrt(1 / count / 1000);
+    for (const { agent, share } of shares)
+      expect(Math.abs(share - 0.25 / count - (agent === 'last' ? 0.75 : 0))).toBeLessThan(tolerance);
+    expect(runOf(tasks).attempts.at(-1)!.landing!.shares).toEqual(shares);
+  });
+
+  it('blames an earlier change only if rewriting it is all that made a later task pass its own checks', () => {
+    const file = (path, removed = 1) => ({ path, added: 1, removed });
+    const author = (files, detail = 'npm test: a (new)') =>
+      scored([
+        taskOf('a', [{ agent: 'author', endedAt: T0, files: [file('lib')] }]),
+        taskOf('b', [
+          { ...failed, endedAt: T0 + 1, violations: [{ rule: 'test-failed', detail }], files: [file('app')] },
+          { endedAt: T0 + 2, files, filesTotal: files.length },
+        ]),
+      ]).author!;
+    expect(author([file('app'), file('lib')])).toMatchObject({ repaired: 1, successes: 0, failures: 1 });
+    for (const blameless of [
+      author([file('app'), file('lib')], 'npm test: a'),
+      author([file('app', 2), file('lib')]),
+      author([file('app'), file('lib', 0)]),
+      author([file('app'), file('lib'), file('other')]),
+    ])
+      expect(blameless).toMatchObject({ repaired: 0, successes: 1 });
+  });
+
   it('halves the evidence in 30 days, and keeps the number of landed changes', () => {
     const tasks = [taskOf('a', [{}]), taskOf('b', [failed])];
     expect(standingOf(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({ successes: 500, failures: 500, landed: 1 });

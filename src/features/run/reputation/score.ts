@@ -29,9 +29,9 @@ interface Sums extends Tally {
   shares: number;
   /** Over the attempts whose cost is known. */
   readonly priced: { cost: number; attempts: number; landed: number };
-  /** By rated agent: changes that this one built on, minus tasks that it finished after the other had failed. */
+  /** By rated agent: changes that this one built on, minus tasks that it finished after the other had failed and changes that it repaired. */
   readonly ratings: Map<string, number>;
-  readonly counts: { attempts: number; landed: number; reverted: number; builtOn: number; takenOver: number };
+  readonly counts: { attempts: number; landed: number; reverted: number; repaired: number; builtOn: number; takenOver: number };
 }
 
 /** `attempts` holds each attempt once. Agents are told apart by the strings in it. */
@@ -76,6 +76,8 @@ function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string
   // In whole days, so that a score does not change between two commands.
   const weightAt = (at: number): number => 0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
   const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
+  const repaired = new Set(attempts.flatMap(({ id, landing }) => (reverts.has(id) ? [] : (landing?.repaired ?? []))));
+  const isFaulty = (id: string): boolean => reverts.has(id) || repaired.has(id);
   for (const attempt of attempts) {
     const { agent, verdict, isFirst, after, cost, landing } = attempt;
     const [own, weight, revert] = [of(agent), weightAt(attempt.at), reverts.get(attempt.id)];
@@ -85,6 +87,9 @@ function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string
     if (revert !== undefined) {
       own.counts.reverted += 1;
       count(own, attempt, 'failures', weightAt(revert.at));
+    } else if (repaired.has(attempt.id)) {
+      own.counts.repaired += 1;
+      count(own, attempt, 'failures', weight);
     } else if (isFirst && verdict === 'success') count(own, attempt, 'successes', weight);
     else if (isFirst && verdict === 'failure') count(own, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE : weight);
     if (cost !== null) {
@@ -94,14 +99,17 @@ function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string
     }
     if (!stands) continue;
     own.counts.landed += 1;
-    for (const { agent: other, share } of landing.shares) of(other).shares += share * weight;
+    // The share for a faulty prerequisite goes to the agent that landed the task despite it.
+    const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
+    for (const { agent: other, share } of landing.shares) of(atFault.has(other) ? agent : other).shares += share * weight;
     const rate = (other: string, by: number): void => void own.ratings.set(other, (own.ratings.get(other) ?? 0) + by * weight);
     for (const id of landing.builtOn) {
       const author = authors.get(id);
-      if (author === undefined || author === agent || reverts.has(id)) continue;
+      if (author === undefined || author === agent || isFaulty(id)) continue;
       rate(author, 1);
       of(author).counts.builtOn += 1;
     }
+    for (const id of landing.repaired ?? []) if (authors.has(id)) rate(authors.get(id)!, -1);
     for (const other of after) {
       rate(other, -1);
       of(other).counts.takenOver += 1;
@@ -184,7 +192,7 @@ function emptySums(): Sums {
     shares: 0,
     priced: { cost: 0, attempts: 0, landed: 0 },
     ratings: new Map(),
-    counts: { attempts: 0, landed: 0, reverted: 0, builtOn: 0, takenOver: 0 },
+    counts: { attempts: 0, landed: 0, reverted: 0, repaired: 0, builtOn: 0, takenOver: 0 },
   };
 }
 

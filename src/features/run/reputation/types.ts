@@ -11,9 +11,9 @@ export interface AgentReputation {
     readonly efficiency: number;
     readonly trust: number;
   };
-  /** First attempts that landed and were not reverted. Decayed. */
+  /** First attempts that landed and were neither reverted nor repaired. Decayed. */
   readonly successes: number;
-  /** First attempts that failed, and reverted changes. Decayed. */
+  /** First attempts that failed, and reverted or repaired changes. Decayed. */
   readonly failures: number;
   /** The same two figures for the tasks that required a capability, the most frequent first. */
   readonly capabilities: readonly { readonly name: string; readonly successes: number; readonly failures: number }[];
@@ -31,6 +31,8 @@ export interface AgentReputation {
   readonly landed: number;
   /** Changes that landed and were reverted. */
   readonly reverted: number;
+  /** Landed changes that broke a later task, which had to repair them. */
+  readonly repaired: number;
   /** How often another agent landed a task that depends on one of its changes. */
   readonly builtOn: number;
   /** How often another agent landed a task that it had failed at. */

@@ -29,6 +29,7 @@ const CodingAgent = Type.Object(
       attempts: Count,
       landed: Count,
       reverted: Count,
+      repaired: Count,
       builtOn: Count,
       takenOver: Count,
     }),

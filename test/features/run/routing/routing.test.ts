@@ -44,6 +44,31 @@ describe('agents without prices or history', () => {
   });
 });
 
+describe('routing by reputation', () => {
+  const rated = (name, score, successes, failures) => ({ ...COSTLY, name, standing: standing(successes, failures, { score }) });
+  const high = rated('high', 700, 16, 4);
+  const chosen = (other, strategy = 'reputation') => {
+    const run = play([other, high], tasks(2), { routing: { strategy } });
+    return [...routes(run, 't0'), ...routes(run, 't1')];
+  };
+
+  it('prefers the better score among agents that would take turns', () => {
+    expect(chosen(rated('low', 600, 16, 4))).toEqual(['high reputation', 'high reputation']);
+    expect(chosen(rated('low', 600, 16, 4), 'adaptive')).toEqual(['low turn', 'high turn']);
+  });
+
+  it('ignores a score that the run contradicts', () => {
+    const agents = [rated('low', 600, 60, 20), { ...rated('high', 700, 70, 10), skill: NEVER }];
+    const run = play(agents, tasks(3), { ...SERIAL, routing: { strategy: 'reputation' } });
+    expect([routes(run, 't0')[0], routes(run, 't2')[0]]).toEqual(['high reputation', 'low turn']);
+  });
+
+  it('keeps the turns of an agent that is new, little known, close, or more successful', () => {
+    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 3, 2), rated('x', 680, 16, 4), rated('x', 600, 18, 2)])
+      expect(chosen(other)).toEqual(['x turn', 'high turn']);
+  });
+});
+
 describe('adaptive routing', () => {
   it('gives the critical path to the best agent and the rest to the cheap one', () => {
     const agents = [

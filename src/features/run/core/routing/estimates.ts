@@ -15,6 +15,8 @@ const PRIOR_PRICE_BONUS = 0.3;
 const HARD_FAILURE_WEIGHT = 0.25;
 /** The mean cost of earlier runs counts as at most this many attempts. */
 const HISTORY_COST_WEIGHT = 5;
+/** A success rate that falls by more than this makes the agent's score out of date. */
+const DECLINE = 0.05;
 /** The kind of the tasks that require no capability. */
 const PLAIN = '';
 
@@ -25,6 +27,8 @@ export interface Tally {
 
 export interface Estimate extends Tally {
   readonly agent: string;
+  /** Its reputation when the session started, in thousandths; null if it has none, this run contradicts it, or the strategy ignores it. */
+  readonly score: number | null;
   /** Probability that a first attempt lands, with its pessimistic and optimistic bounds. */
   readonly rate: number;
   readonly lower: number;
@@ -70,7 +74,7 @@ export class Estimates {
   of(agents: readonly work.AgentSpec[], task: work.TaskSpec): Estimate[] {
     const costs = agents.map((agent) => this.#costOf(agent));
     const prices = [...new Set(costs.flatMap(({ cost }) => cost ?? []))].toSorted((a, b) => a - b);
-    return agents.map(({ name }, i) => {
+    return agents.map(({ name, standing }, i) => {
       const { cost, costLower } = costs[i]!;
       const priceRank = cost === null || prices.length < 2 ? 0 : prices.indexOf(cost) / (prices.length - 1);
       const experience = this.#experience.get(name)!;
@@ -80,6 +84,7 @@ export class Estimates {
       const retries = { repairRate: posterior(experience.repairs, rate), takeoverRate: posterior(experience.takeovers, rate) };
       return {
         agent: name,
+        score: standing === undefined || hasDeclined(standing, experience) ? null : standing.score,
         ...tally,
         rate,
         lower: rate - margin,
@@ -139,6 +144,13 @@ function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Ex
   kinds.set(PLAIN, [...kinds.values()].reduce(minus, all));
   const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, sizeOf(all)));
   return { all, kinds, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
+}
+
+/** Whether the agent succeeds less often in this run than its standing predicts. */
+function hasDeclined(standing: work.AgentStanding, { all }: Experience): boolean {
+  const earlier = scaled(standing, 1 / 1000);
+  const expected = posterior(earlier, PRIOR_RATE);
+  return posterior(minus(all, earlier), expected) < expected - DECLINE;
 }
 
 /** The verdicts on tasks of these kinds, and a little of the others. */

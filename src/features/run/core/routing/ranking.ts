@@ -10,12 +10,18 @@ const USUALLY = 0.5;
 const SAME_PRICE = 1.25;
 /** Success rates that differ by less do not make one agent the best. */
 const SAME_RATE = 0.1;
+/** In thousandths. */
+const SAME_SCORE = 50;
+/** Verdicts decay, so an agent that has lost its turns to a better score falls below this number and gets them back. */
+const SCORE_VERDICTS_MIN = 8;
 
 export interface Ranking {
   /** The preferred agent first. */
   readonly order: readonly Estimate[];
   /** Whether it is first because it is its turn among equals. */
   readonly inTurn: boolean;
+  /** Whether reputation ruled out an agent that was otherwise its equal. */
+  readonly byScore: boolean;
 }
 
 /** The agents that may yet prove to succeed more often than not; all of them if none may. */
@@ -81,8 +87,19 @@ function isClearlyWorse(one: Estimate, other: Estimate): boolean {
   return sizeOf(one) >= VERDICTS_MIN && one.upper < other.lower;
 }
 
-function ranked(equals: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
+/** The score is a snapshot over all kinds of task, so it counts only while the current success rate for this kind agrees. */
+function isOutscored(one: Estimate, other: Estimate): boolean {
+  if (one.score === null || other.score === null || sizeOf(one) < SCORE_VERDICTS_MIN) return false;
+  return other.score - one.score >= SAME_SCORE && other.rate >= one.rate;
+}
+
+function ranked(similar: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
+  const equals = similar.filter((one) => !similar.some((other) => isOutscored(one, other)));
   const at = turn % equals.length;
   const rest = sorted.filter((one) => !equals.includes(one));
-  return { order: [...equals.slice(at), ...equals.slice(0, at), ...rest], inTurn: equals.length > 1 };
+  return {
+    order: [...equals.slice(at), ...equals.slice(0, at), ...rest],
+    inTurn: equals.length > 1,
+    byScore: equals.length < similar.length,
+  };
 }

@@ -48,7 +48,9 @@ export function routesOf(
   if (routing.strategy === 'round-robin')
     return next.again?.agent === next.agent ? only('repair', REPAIR) : only('turn', 'round robin');
 
-  const { rule, detail, first, thieves } = choose(run, task, next, estimates().of(open, task.spec));
+  const known = estimates().of(open, task.spec);
+  const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
+  const { rule, detail, first, thieves } = choose(run, task, next, all);
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
   const startOf = ({ agent }: Estimate): Omit<Try, 'agent'> =>
     rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;
@@ -70,7 +72,7 @@ const REPAIR = 'continues from its rejected diff and the error';
 
 function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }: Try, all: readonly Estimate[]): Choice {
   const able = viable(all);
-  const isCritical = task.spec.critical === true && routing!.strategy === 'adaptive';
+  const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
   const ranking = isCritical ? bySuccess(able, task.order) : byCost(able, task.order);
   const last = task.attempts.at(-1);
   const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
@@ -95,8 +97,13 @@ function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }
     : choice(instead, 'escalation', `expected to cost less in the end than a repair by ${author.agent}`);
 }
 
-function firstReason({ order, inTurn }: Ranking, isCritical: boolean): work.RouteReason {
+function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): work.RouteReason {
   if (inTurn) return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
+  if (byScore)
+    return {
+      rule: 'reputation',
+      detail: `its score of ${(order[0]!.score! / 1000).toFixed(2)} is the best among agents of similar cost and success rate`,
+    };
   if (isCritical)
     return { rule: 'critical-path', detail: 'the task is on the critical path, and this agent is the most likely to land it' };
   const first = order[0]!;

@@ -85,6 +85,9 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   const notes = [
     ...reputation.capabilities.map((each) => `${each.name}: ${decayed(each.successes)} passed, ${decayed(each.failures)} failed`),
     ...reverts.map(({ run, task, commit }) => `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`),
+    ...(reputation.repaired === 0
+      ? []
+      : [`counted as failed: ${plural(reputation.repaired, 'change')} that a later task had to repair`]),
     ...(otherAttempts === 0 ? [] : [`not counted: ${plural(otherAttempts, 'attempt')} with another command or model`]),
     ...(resetAt === null ? [] : [`reset on ${iso(resetAt).slice(0, 10)}`]),
   ];
