@@ -1,5 +1,5 @@
 /** Pure algorithms and machines: no domain words, no time of their own. */
-export { type Coverage, coverageShares } from './credit.ts';
+export { type Coverage, coverageShares, shapleyValues, type Worth } from './credit.ts';
 export { buildDag, type Dag, dagOfNeeds, type DagResult, type NamedDag, type NameProblem } from './dag.ts';
 export { bounds, type Bounds, heft, type Schedule, type ScheduleProblem, upwardRanks } from './heft.ts';
 export { layered, type Layered } from './layered.ts';

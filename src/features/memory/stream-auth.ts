@@ -14,7 +14,6 @@ const TAG_BYTES = 16;
 
 interface Greeting {
   readonly address: string;
-  readonly agent: string;
   readonly key: string;
   readonly ephemeral?: unknown;
 }
@@ -45,10 +44,8 @@ export class StreamAuth {
       if (this.#trusted === undefined) return null;
       throw denied('the peer cannot prove its key: upgrade Skein there');
     }
-    // The agent and the address decide which private scopes a peer gets, so a key is trusted only with those on its card.
-    if (
-      this.#trusted?.some(({ key, agent, host }) => key === peer.key && agent === peer.agent && host === peer.address) === false
-    ) {
+    // The card's agent is not compared: the CLI operates a program's memory as the user who runs it.
+    if (this.#trusted?.some(({ key, host }) => key === peer.key && host === peer.address) === false) {
       line.sendLine({ untrusted: true });
       throw denied(`the peer ${peer.address} matches no trusted card: skein memory card prints its card there`);
     }

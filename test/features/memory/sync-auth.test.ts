@@ -39,14 +39,17 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
   }, 120_000);
 
   it('proves both keys, and shares the secret between peers that trust each other', async () => {
-    const { asked, served } = await sync(a, b, { asks: { trust: [b.card] }, serves: { trust: [a.card] } });
+    const { asked, served } = await sync(a, b, {
+      asks: { trust: [b.card] },
+      serves: { trust: [a.card.replace('@', '-program@')] },
+    });
     expect(asked).toMatchObject({ authenticated: true, key: b.key, results: [{ outcome: 'merged' }] });
     expect(served).toMatchObject({ authenticated: true, key: a.key });
     expect(await a.secret()).toBe(await b.secret());
   });
 
   it('gives no scopes and no secret to a peer that matches no card', async () => {
-    for (const trust of [[], [b.card], [a.card.replace('@', '2@')]]) {
+    for (const trust of [[], [b.card], [a.card.replace('@host:', '@host:other-')]]) {
       const { asked, served, revealed } = await sync(a, b, { serves: { trust } });
       expect(asked).toContain('does not trust this memory');
       expect(served).toContain('matches no trusted card');

@@ -33,7 +33,7 @@ export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
 
 /** Exports the spans of `run` if the `OTEL_*` variables ask for it. */
 export async function traced(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
-  const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => void surface.stderr.write(`${detail}\n`));
+  const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => surface.stderr.write(`${detail}\n`));
   try {
     return await run();
   } finally {
