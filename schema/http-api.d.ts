@@ -1424,6 +1424,10 @@ export interface components {
             /** @description The target time, in milliseconds since the epoch */
             readonly at?: number;
             readonly windowMs?: number;
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
+            /** @enum {string} */
+            readonly outcomes?: "all" | "exceptions";
         };
         readonly ActResponse: {
             readonly id: string;
@@ -1451,6 +1455,7 @@ export interface components {
                 readonly node: string | null;
                 readonly outcome: string;
                 readonly reason?: string;
+                readonly conflict?: string;
                 readonly lateMs?: number;
                 readonly prepareMs?: number;
                 readonly clockBoundMs?: number;
@@ -1671,6 +1676,7 @@ export interface components {
                 readonly attempts: number;
                 readonly landed: number;
                 readonly reverted: number;
+                readonly repaired: number;
                 readonly builtOn: number;
                 readonly takenOver: number;
             };
@@ -2465,6 +2471,13 @@ export interface components {
             readonly node: string | null;
             /** @enum {string} */
             readonly state: "up" | "quarantined";
+            readonly reason?: string;
+            readonly sector?: string;
+            readonly cluster?: string;
+            /** @enum {string} */
+            readonly role?: "lead" | "member";
+            /** @enum {string} */
+            readonly breaker?: "closed" | "open" | "half-open";
             readonly labels: {
                 readonly [key: string]: string;
             };
