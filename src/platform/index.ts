@@ -69,3 +69,17 @@ export { type OrderRecord, changeOperators, onBehalfOf, resumeHalt, rowOf, freez
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
 export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';
+export type {
+  Gather,
+  GatherAmount,
+  GatherAnswer,
+  GatherFailure,
+  GatherOptions,
+  GatherOutcome,
+  GatherReply,
+  GatherRequest,
+  GatherResult,
+  GatherSource,
+  GatherTarget,
+  HedgeOptions,
+} from './gather-types.ts';

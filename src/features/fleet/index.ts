@@ -68,3 +68,4 @@ export { remoteUsers, type ServedUsers } from './users/methods.ts';
 export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
 export { type AgentState, listStates } from './inspect/states.ts';
+export { answerSentence, type MeshConversation } from './mesh/sentences.ts';

@@ -147,6 +147,17 @@ export {
 } from './stream-events.ts';
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
-export { aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';
+export { acceptSpend, aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, roleOf } from './model-messages.ts';
 export { noteStepInput } from './step-runner.ts';
+export type {
+  ActCounts,
+  ActOptions,
+  ActResult,
+  CascadeOptions,
+  CascadePhase,
+  CascadeResult,
+  HandlerGatherOptions,
+  MemberOutcome,
+  MemberSelector,
+} from './mesh-types.ts';

@@ -34,3 +34,7 @@ export type {
   GatherOutcome,
   GatherResult,
 } from '../../platform/gather-types.ts';
+export { countOf } from './gather/tally.ts';
+export { GATHER_RULES } from './gather/options.ts';
+export { parseSentence, type Reading } from './sentences/grammar.ts';
+export type { Call, Scope } from './sentences/calls.ts';

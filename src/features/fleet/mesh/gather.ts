@@ -67,7 +67,7 @@ export class FleetGathers {
     const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
     const closed = this.#closed.signal;
     const isInterrupted = (): boolean => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError));
-    const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer as Json, field!));
+    const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer, field!));
     return startGather(
       {
         request: () => ({ id, type, data, trace: activeTrace() }),

@@ -7,9 +7,8 @@ import { aContract, type Contract, defineContract, Type } from '../../../core/pr
 import type { GatherResult } from '../../../platform/gather-types.ts';
 import { anAction } from '../../flow/agent.ts';
 import { MESH_AGENT, MESH_TYPE } from '../../flow/core/plan.ts';
-import { NonRetryableError } from '../../flow/failures.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
-import { agent } from '../../flow/open.ts';
+import { agent, NonRetryableError } from '../../flow/open.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { handlerOperationId } from '../names.ts';

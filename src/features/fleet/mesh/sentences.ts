@@ -18,7 +18,7 @@ interface Change {
 }
 
 /** What one sentence leaves for the next. It is JSON. */
-export interface Conversation {
+export interface MeshConversation {
   /** What "it" and "them" refer to. */
   readonly topic: readonly string[];
   /** What a yes runs. */
@@ -29,8 +29,8 @@ export interface Conversation {
 export async function answerSentence(
   mesh: FleetMesh,
   text: string,
-  before: Conversation,
-): Promise<Conversation & { readonly says: readonly string[] }> {
+  before: MeshConversation,
+): Promise<MeshConversation & { readonly says: readonly string[] }> {
   const scene = new Scene(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
   const reading = scene.read(text);
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };

@@ -107,7 +107,11 @@ export class MeshService implements HandlerMesh {
 
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
-    if (kind === 'gather') return this.#gathers.run(operation, signal).finally(async () => (await this.#accounts)?.written());
+    if (kind === 'gather') {
+      const result = await this.#gathers.run(operation, signal);
+      await (await this.#accounts)?.written();
+      return result;
+    }
     // An action outlives a run that was only interrupted, and the next run gets its result.
     const send = async (request: MeshRequest): Promise<unknown> =>
       request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);

@@ -16,6 +16,8 @@ export {
 } from './approvals.ts';
 export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type SaidOutside } from './archive.ts';
 export {
+  type Charge,
+  ChargeIntent,
   type Budget,
   type BudgetStatus,
   findInvalidBudget,
@@ -39,6 +41,8 @@ export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
 export {
+  MESH_AGENT,
+  MESH_TYPE,
   BROKER_AGENT,
   CALL_AGENT,
   receivedTypes,

@@ -31,14 +31,13 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withCall('act', actOptions(flags, surface.now()), flags, surface, async ({ connection, type, data, options, json }) => {
     const { idempotencyKey = randomUUID(), signal, quorum = 1 } = options;
     const method = options.strategy === undefined ? 'actByType' : 'cascadeByType';
-    const result = await meshOf(connection)
-      [method](type, data, { ...options, idempotencyKey })
-      .catch((error: unknown) => {
-        const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
-        if (isLost) return null;
-        if (error instanceof SkeinError && error.code === 'no-members') throw new ProblemError(noMember(error.message));
-        throw error;
-      });
+    const mesh = meshOf(connection);
+    const result = await mesh[method](type, data, { ...options, idempotencyKey }).catch((error: unknown) => {
+      const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
+      if (isLost) return null;
+      if (error instanceof SkeinError && error.code === 'no-members') throw new ProblemError(noMember(error.message));
+      throw error;
+    });
     if (result === null) {
       const what = `${signal.aborted ? 'interrupted' : 'the fleet stopped answering'}: the action may have been committed`;
       const next = flags.text('key') === null ? flags.commandLine('--key', idempotencyKey) : flags.commandLine();

@@ -3,9 +3,9 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { meshOf } from '../../../features/fleet/client.ts';
-import { answerSentence, type Conversation } from '../../../features/fleet/mesh/sentences.ts';
+import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
+import { makeHome } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
-import { makeHome } from '../../../runtime/embedded/home.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -36,9 +36,9 @@ export function sayToMembers(text: string, flags: Parsed, surface: Surface): Pro
 }
 
 /** Deletes the file, because a plan is valid for one sentence. */
-function takeConversation(file: string, now: number): Conversation {
+function takeConversation(file: string, now: number): MeshConversation {
   try {
-    const stored = JSON.parse(readFileSync(file, 'utf8')) as Conversation & { readonly until: number };
+    const stored = JSON.parse(readFileSync(file, 'utf8')) as MeshConversation & { readonly until: number };
     rmSync(file);
     if (stored.until > now) return stored;
   } catch {
