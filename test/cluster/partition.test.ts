@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/index.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const fields = Type.Object({ key: Type.String(), n: Type.Optional(Type.Unknown()) });
@@ -83,7 +83,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     );
   });
 
-  it('call another fleet of the database once, although both change their node meanwhile, and refuse a canary', async () => {
+  it('call another fleet of the database once, although both change their node meanwhile', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
     let steps = 0;
     const answer = agent('answer', { offers: [Ask] }, async ({ key }, ctx) => {
@@ -101,8 +101,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     const next = [await cluster.open(bank), await cluster.open(shop)];
     await next[0].signal(asked, 'go', 'paid');
     expect([await next[1].result(id), steps]).toEqual(['a paid', 1]);
+  });
 
-    const tried = agent('tried', { inputs: [Job] }, () => {}, { canary: { version: '2', handler: () => {} } });
-    await expect(cluster.open(fleet({ name: 'trial', agents: [tried] }))).rejects.toThrow('the agent tried has a canary');
+  it('all roll back a canary that fails, and all follow an operator', async () => {
+    const cluster = await servers.create({ leaseMs: 30_000 });
+    const Probe = defineContract('probe', Type.Object({ isHard: Type.Boolean() }));
+    const handler = ({ isHard }) => (isHard ? Promise.reject(new NonRetryableError('broken')) : 'new');
+    const tried = agent('tried', { inputs: [Probe] }, async () => 'old', { canary: { version: '2', share: 40, handler } });
+    const node = await cluster.open(fleet({ name: 'trial', agents: [tried] }));
+    const state = async () => (await node.status()).agents.find(({ name }) => name === 'tried').release.state;
+    const answers = async () => new Set(await Promise.all(Array.from({ length: 40 }, () => node.call(Probe, { isHard: false }))));
+    await until(async () => (await node.call(Probe, { isHard: true }), (await state()) === 'rolled-back'));
+    expect(await answers()).toEqual(new Set(['old']));
+
+    expect(await cluster.skein(['flow', 'promote', 'trial', 'tried', '--yes', '--home', node.home])).toMatchObject({
+      code: 0,
+      stderr: '',
+    });
+    await until(async () => (await state()) === 'promoted');
+    expect(await answers()).toEqual(new Set(['new']));
   });
 });

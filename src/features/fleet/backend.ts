@@ -30,6 +30,8 @@ export interface StartedFleet {
     Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  /** In a cluster: whether this node holds the first partition. */
+  readonly isLeader?: () => boolean;
   /** Aborts `stopping`. */
   drain(timeoutMs: number): Promise<Drained>;
 }

@@ -1,6 +1,9 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
 import { canonicalJson } from '../../core/kernel/index.ts';
 import { FLOW_ROOM, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
+import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
+import { NonRetryableError } from '../flow/failures.ts';
+import { type Agent, agent as defineAgent } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
 import { callbackMethod } from './callback-url.ts';
 import { flagMethod } from './flags/read.ts';
@@ -31,6 +34,28 @@ export function shardsOf(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
 }
 
+/** A record of a source that does not match its contract. `text` is empty if it was not kept. */
+export const InvalidRecord: Contract<{ type: string; problem: string; text: string }> = defineContract(
+  'skein.event.invalid-record.v1',
+  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String() }),
+);
+
+/** Makes an invalid record a dead letter, whose retry delivers the record once the contract accepts it. */
+function sourceAgent(sources: FleetDefinition['sources']): Agent {
+  const contracts = new Map(sources.map(({ contract }) => [contract.type, contract]));
+  return defineAgent(
+    'skein-source',
+    { inputs: [InvalidRecord], outputs: [...contracts.values()], breaker: false },
+    ({ type, problem, text }, ctx) => {
+      try {
+        ctx.emit(contracts.get(type)!, JSON.parse(text));
+      } catch {
+        throw new NonRetryableError(problem);
+      }
+    },
+  );
+}
+
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
   const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
@@ -41,11 +66,16 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     memoryAgent(memory),
     callAgent(remote),
     toolAgent(),
+    ...(parts.sources.length > 0 ? [sourceAgent(parts.sources)] : []),
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
   ];
-  const accepted = timetables.length > 0 ? [...inputs, ClockReport] : inputs;
+  const accepted = [
+    ...inputs,
+    ...(timetables.length > 0 ? [ClockReport] : []),
+    ...(parts.sources.length > 0 ? [InvalidRecord] : []),
+  ];
   return {
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
     internals: {

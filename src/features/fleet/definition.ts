@@ -1,5 +1,5 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
-import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
@@ -41,6 +41,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
       (value) => typeof value === 'string' || value instanceof URL,
     ),
     schedules: is.listOf(aSchedule, 0, 256),
+    sources: is.listOf(aTopic('kafka', 'nats', 'fleet'), 0, 64),
+    sinks: is.listOf(aTopic('kafka', 'nats'), 0, 64),
     flags: is.listOf(aFlag, 0, 256),
     budget: DEFINITION_RULES.budget,
     slo: DEFINITION_RULES.slo,
@@ -61,6 +63,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
     outputs = [],
     schedules = [],
     flags = [],
+    sources = [],
+    sinks = [],
     policy,
     embeddings,
     memory,
@@ -79,9 +83,11 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const parts = {
     name,
     agents,
-    inputs: distinct([...entering, ...inputs]),
+    inputs: distinct([...entering, ...inputs, ...sources.map(({ contract }) => contract).filter((one) => !has(offers, one))]),
     offers,
-    outputs: distinct([...leaving, ...outputs]),
+    outputs: distinct([...leaving, ...outputs, ...sinks.map(({ contract }) => contract)]),
+    sources: sources.map(copyTopic),
+    sinks: sinks.map(copyTopic),
     timetables,
     flags: [...new Set([...flags, ...shards.flatMap(({ goals }) => goals)])],
     policy,
@@ -111,6 +117,34 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
   conflicts: (value, name) =>
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
+
+function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
+  const shape = is.shape<Record<string, unknown>>;
+  const common = {
+    contract: is.required(aContract),
+    name: is.matching(/^[\w-]{1,128}$/, 'at most 128 letters, digits, "-" and "_"'),
+  };
+  const kafka = is.required(shape({ brokers: is.required(is.listOf(is.text, 1)), tls: is.object, sasl: is.object }));
+  const nats = is.required((value, name) => (typeof value === 'string' ? is.text : is.object)(value, name));
+  const rules = {
+    kafka: { kafka, topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')) },
+    nats: { nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
+    fleet: { fleet: is.required(aFleetName) },
+  };
+  return (value, name) => {
+    const kind = kinds.find((one) => one in Object(value));
+    return kind === undefined
+      ? `"${name}" must have one of ${kinds.join(', ')}`
+      : shape({ ...common, ...rules[kind] })(value, name);
+  };
+}
+
+/** The connection is not enumerable, so that logging the definition prints no password. */
+function copyTopic<T extends object>(topic: T): T {
+  const copy = { ...topic };
+  for (const key of ['kafka', 'nats']) if (key in copy) Object.defineProperty(copy, key, { enumerable: false });
+  return copy;
+}
 
 function memoryOptionsOf(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
   const { conflicts, functional, ...options } = given ?? {};

@@ -59,8 +59,10 @@ async function startInstance(
   try {
     const started = await backend.start(mesh);
     await mesh.open();
+    const hasTopics = definition.sources.length + definition.sinks.length > 0;
     const fleet: RunningFleet = {
       ...started.methods,
+      ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),
       ...flagControl((request) => answerFlags(definition.flags, started.flags, request)),
       name,
       home,

@@ -17,6 +17,7 @@ import type { RecallStore } from './recall.ts';
 import type { RemoteCalls } from './remote-calls.ts';
 import type { Schedule, Timetable } from './schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
+import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source } from './topics/types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
 
@@ -50,6 +51,10 @@ export interface FleetOptions<
   readonly memory?: FleetMemoryOptions;
   /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
   readonly flags?: readonly FeatureFlag[];
+  /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
+  readonly sources?: readonly (KafkaTopic | JetStreamTopic | FleetTopic)[];
+  /** Topics that outputs are published to, at least once. At most 64. */
+  readonly sinks?: readonly (KafkaTopic | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
@@ -86,6 +91,10 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly memoryOptions: () => Partial<MemoryOptions>;
   /** @internal */
   readonly timetables: readonly Timetable[];
+  /** @internal */
+  readonly sources: readonly Source[];
+  /** @internal */
+  readonly sinks: readonly Sink[];
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
   /**
@@ -122,6 +131,8 @@ export type FleetEvent =
   | { readonly kind: 'alert'; readonly alert: Alert }
   /** A warning about the mesh, for example that a member is quarantined. */
   | { readonly kind: 'mesh'; readonly detail: string }
+  /** A source or sink has failed or recovered. */
+  | { readonly kind: 'topic'; readonly level: 'info' | 'warn'; readonly detail: string }
   /** The fleet has stopped for good, for example because the disk is full. */
   | { readonly kind: 'crashed'; readonly detail: string };
 

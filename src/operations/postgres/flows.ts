@@ -20,7 +20,7 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
   return {
     flows: [(await readClusterStatus(link)).flow],
     unreadable: await unreadRegions(link),
-    // Only a fleet of one partition can have a canary.
+    // The other partitions follow the first.
     async decide(name, canary, to, by) {
       const told = await tellPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
       return told.ok ? { ok: true, value: 'live' } : told;

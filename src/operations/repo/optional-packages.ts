@@ -5,6 +5,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
   { gives: 'fleets on PostgreSQL', packages: ['pg'] },
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
+  { gives: 'Kafka sources and sinks', packages: ['@platformatic/kafka'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk'] },
   { gives: 'tickets and pull requests on GitHub', packages: ['@octokit/rest'] },

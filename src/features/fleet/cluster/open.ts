@@ -97,6 +97,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         methods: { ...flow, ...backlog.methods, ...users.methods, ...health, memory: (options) => memory.open(options) },
         log,
         flags,
+        isLeader: () => node.holds(partitionHost(name, 0)),
         async drain(timeoutMs) {
           stopping.abort();
           return { unfinished: await node.drain(timeoutMs) };

@@ -91,6 +91,8 @@ export async function startPartitions(
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
+  const canaries = definition.agents.flatMap((one) => (one.plan.next === undefined ? [] : [one.plan]));
+  if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
   const shards: ShardProbe = {
     home: node.home,
     layout,

@@ -1,5 +1,5 @@
 /** The status of a fleet, from those of its partitions. */
-import type { AgentStatus, BudgetStatus, FlowStatus } from '../../flow/core/index.ts';
+import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../../flow/core/index.ts';
 
 /** Counts are summed. A latency is the highest of any partition. */
 export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
@@ -24,7 +24,17 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   const awaitingBudget = sum(parts, (part) => part.awaitingBudget ?? 0);
   const [breaker] = parts.flatMap((part) => part.breaker ?? []).toSorted((a, b) => a.since - b.since);
   const stalls = { ...(awaitingBudget === 0 ? {} : { awaitingBudget }), ...(breaker === undefined ? {} : { breaker }) };
-  return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), budget: mergeBudget(parts) };
+  return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
+}
+
+/** A canary is on trial until every partition has the same verdict. */
+function mergeRelease(parts: readonly AgentStatus[]): AgentStatus['release'] {
+  const all = parts.flatMap(({ release }) => release ?? []);
+  const same = all.filter(({ edition }) => edition === all[0]!.edition);
+  const shown = same.find(({ state }) => state === 'trying') ?? same[0];
+  if (shown === undefined) return null;
+  const state = same.every((one) => one.state === shown.state) ? shown.state : 'trying';
+  return { ...shown, state, now: sumTallies(same.map(({ now }) => now)), next: sumTallies(same.map(({ next }) => next)) };
 }
 
 function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[]): BudgetStatus | null {

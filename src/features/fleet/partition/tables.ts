@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { type Database, despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
-import { burstOf, type FlowAgent, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { burstOf, type Layout, type RateLimit } from '../../flow/core/index.ts';
 import { isLive, readRoster } from '../cluster/roster.ts';
 import type { Labels } from '../cluster/options.ts';
 import { partitionHost } from '../names.ts';
@@ -84,7 +84,6 @@ export class FleetTables {
       const stored = (await select('fleet_partition')).map(({ placement }) => placement);
       const added = stored.length > 0 ? addedPartitions(plans, stored, count, labels) : [];
       const placements = stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
-      refuseCanaries(fleet, plans, placements.length);
       const nodes = added.length === 0 ? [] : (await readRoster(transaction, fleet)).nodes;
       const old = nodes.find((node) => isLive(node) && node.seesAddedPartitions !== true);
       if (old !== undefined)
@@ -146,13 +145,4 @@ export class FleetTables {
   #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
     return despiteOutage(() => this.#database.query<Row>(text, values), this.#closed);
   }
-}
-
-/** Each partition would judge a canary by its own few messages, so that some promote what others roll back. */
-function refuseCanaries(name: string, agents: readonly FlowAgent[], count: number): void {
-  const found = agents.find(({ next }) => next !== undefined);
-  if (found !== undefined && count > 1)
-    throw new InvalidOptionError(
-      `the agent ${found.name} has a canary, which the fleet ${name} cannot run on ${count} partitions: remove it and upgrade one node at a time`,
-    );
 }

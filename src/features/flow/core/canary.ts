@@ -116,7 +116,7 @@ export class Canary {
   #judge(now: Millis): Release | null {
     const { share } = this.#release;
     const then = share < HALF ? HALF : 100;
-    const things = this.#compared();
+    const things = comparisons(this.#release);
     const verdicts = things.map(([, one]) => judgeCanary(one, then, { odds: ODDS, costMax: this.#plan.costMax }));
     const worse = things[verdicts.indexOf('worse')];
     if (worse !== undefined) {
@@ -132,14 +132,42 @@ export class Canary {
     this.#release = { ...decided, now: NONE, next: NONE };
     return decided;
   }
+}
 
-  #compared(): readonly (readonly [string, Compared])[] {
-    const { now, next } = this.#release;
-    const compared = (count: (one: Tally) => Counted, allowed = 0): Compared => ({ now: count(now), next: count(next), allowed });
-    return [
-      ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
-      ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],
-      ['latency target missed', compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED)],
-    ];
-  }
+const BY_PARTITIONS = 'the other partitions';
+
+/**
+ * The verdict for all partitions, from the release of each. An operator's decision, which the first partition receives, comes
+ * first. Then comes a rollback, by one partition's counts or by their sum at one share, and last a promotion.
+ */
+export function fleetVerdict(
+  { costMax }: NextEdition,
+  releases: readonly (Release | null)[],
+): { to: Decided; by: string } | null {
+  const [first, known] = [releases[0], releases.filter((one) => one !== null)];
+  const by = /^decided by (.*)$/s.exec(first?.why ?? '')?.[1] ?? BY_PARTITIONS;
+  if (by !== BY_PARTITIONS) return { to: first!.state as Decided, by };
+  const trying = known.filter(({ state }) => state === 'trying');
+  const isWorse = (share: number): boolean => {
+    const parts = trying.filter((one) => one.share === share);
+    const total = { now: sumTallies(parts.map(({ now }) => now)), next: sumTallies(parts.map(({ next }) => next)) };
+    return comparisons(total).some(([, one]) => judgeCanary(one, share < HALF ? HALF : 100, { odds: ODDS, costMax }) === 'worse');
+  };
+  if (known.some(({ state }) => state === 'rolled-back') || [...new Set(trying.map(({ share }) => share))].some(isWorse))
+    return { to: 'rolled-back', by };
+  return known.some(({ state }) => state === 'promoted') ? { to: 'promoted', by } : null;
+}
+
+export function sumTallies(tallies: readonly Tally[]): Tally {
+  const sum = (name: keyof Tally): number => tallies.reduce((total, one) => total + one[name], 0);
+  return { tried: sum('tried'), failed: sum('failed'), ended: sum('ended'), given_up: sum('given_up'), late: sum('late') };
+}
+
+function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, Compared])[] {
+  const compared = (count: (one: Tally) => Counted, allowed = 0): Compared => ({ now: count(now), next: count(next), allowed });
+  return [
+    ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
+    ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],
+    ['latency target missed', compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED)],
+  ];
 }

@@ -98,6 +98,8 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
     case 'mesh':
     case 'tracing':
       return line('warn', event.detail);
+    case 'topic':
+      return line(event.level, event.detail);
     case 'cluster': {
       const { level, detail, change, node, host } = event;
       return line(level, detail, { change, node, host });

@@ -1,0 +1,37 @@
+/** Gives a canary one verdict on all partitions of a fleet. It stores nothing, so any node can take over. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
+import type { ClusterNode } from '../cluster/types.ts';
+import { partitionHost } from '../names.ts';
+import type { PartitionLink } from './link.ts';
+
+const EVERY_MS = 1_000;
+
+/** Runs until the link closes, and acts while this node holds the first partition. */
+export async function alignCanaries(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
+  while (!link.closed.aborted) {
+    if (node.holds(partitionHost(node.fleet.name, 0))) await align(node, link, agents);
+    await sleep(EVERY_MS, undefined, { signal: link.closed, ref: false }).catch(() => {});
+  }
+}
+
+/** A partition that does not answer gets the verdict in a later round. */
+async function align(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
+  const statuses = await Promise.all(link.all.map((one) => link.request<FlowStatus>(one, { op: 'status' }).catch(() => null)));
+  if (statuses[0] === null) return; // it may have an operator's decision
+  for (const { name: agent, next } of agents) {
+    if (next === undefined) continue;
+    const { edition } = next;
+    const releases = statuses.map(
+      (status) => status?.agents.find(({ name, release }) => name === agent && release?.edition === edition)?.release ?? null,
+    );
+    const verdict = fleetVerdict(next, releases);
+    if (verdict === null) continue;
+    const behind = link.all.filter((one) => (releases[one]?.state ?? verdict.to) !== verdict.to);
+    await Promise.allSettled(
+      behind.map((one) =>
+        node.ask({ host: partitionHost(node.fleet.name, one) }, { verb: 'decide', agent, edition, ...verdict }),
+      ),
+    );
+  }
+}

@@ -1,0 +1,73 @@
+/** Reads and writes subjects of NATS JetStream. */
+import type { JsMsg } from '@nats-io/jetstream';
+import { NatsClient } from '../../../runtime/nats/index.ts';
+import type { Deliver, JetStreamTopic, Publish, Session, TopicRecord } from './types.ts';
+
+const BATCH_MAX = 256;
+const POLL_MS = 1_000;
+const STALL_MS = 30_000;
+
+export async function readJetStream(source: JetStreamTopic, session: Session, deliver: Deliver): Promise<void> {
+  const [{ name, signal }, { subject }] = [session, source];
+  const { client, stream } = await connect(source, session);
+  const config = { durable_name: name, filter_subject: subject, ack_policy: 'explicit', max_ack_pending: -1 } as const;
+  await client.streams.consumers.add(stream, config);
+  const consumer = await client.records.consumers.get(stream, name);
+  const { ack_floor: floor, delivered, num_ack_pending: pending } = await consumer.info();
+  // The server repeats unacknowledged messages only after a timeout, when later ones would have overtaken them.
+  for (let seq = pending > 0 ? floor.stream_seq + 1 : Infinity; seq <= delivered.stream_seq;) {
+    const query = { seq, next_by_subj: subject };
+    const stored = await client.streams.streams.getMessage(stream, query);
+    if (stored === null) break;
+    await deliver([toRecord({ seq: stored.seq, data: stored.data, headers: stored.header }, Date.parse(stored.timestamp))]);
+    seq = stored.seq + 1;
+  }
+  for (let last = delivered.consumer_seq; !signal.aborted;) {
+    session.onHealthy();
+    const answered = failIfStalled(session);
+    const first = await consumer.next({ expires: POLL_MS });
+    const [batch, more] = [first === null ? [] : [first], Math.min(first?.info.pending ?? 0, BATCH_MAX)];
+    if (more > 0) for await (const one of await consumer.fetch({ max_messages: more, expires: POLL_MS })) batch.push(one);
+    answered();
+    if (first === null) continue;
+    last += batch.length;
+    if (batch.at(-1)!.info.deliverySequence !== last) return; // a delivery was missed, which the next session reads first
+    await deliver(batch.map((one) => toRecord(one, Number(one.timestampNanos / 1_000_000n))));
+    for (const one of batch) one.ack();
+  }
+}
+
+export async function jetStreamPublisher(sink: JetStreamTopic, session: Session): Promise<Publish> {
+  const { client } = await connect(sink, session);
+  const transport = await import('@nats-io/transport-node');
+  return async (records) => {
+    for (const record of records) {
+      const headers = transport.headers();
+      for (const [name, value] of Object.entries({ ...record.headers, 'skein-id': record.id })) headers.set(name, value);
+      await client.records.publish(sink.subject, record.value, { msgID: `${session.name}/${record.id}`, headers });
+    }
+  };
+}
+
+async function connect({ nats, subject }: JetStreamTopic, session: Session): Promise<{ client: NatsClient; stream: string }> {
+  const client = await NatsClient.open(nats);
+  session.defer(() => client.close());
+  client.follow(() => session.fail(new Error(`the connection to ${client.name} is lost`)));
+  return { client, stream: await client.streams.streams.find(subject) };
+}
+
+/** The client waits for ever for a pull request that the server has lost. Returns the function that ends the watch. */
+function failIfStalled(session: Session): () => void {
+  const timer = setTimeout(() => session.fail(new Error('JetStream does not answer')), STALL_MS).unref();
+  return () => clearTimeout(timer);
+}
+
+/** A recreated stream repeats its sequence numbers, so the id includes the time. */
+function toRecord({ seq, data, headers }: Pick<JsMsg, 'seq' | 'data' | 'headers'>, timeMs: number): TopicRecord {
+  return {
+    id: headers?.get('skein-id') || `${seq}/${timeMs}`,
+    position: `sequence ${seq}`,
+    value: data,
+    traceparent: headers?.get('traceparent'),
+  };
+}

@@ -1,0 +1,111 @@
+/** Keeps a fleet's sources and sinks connected, and reports their outages. In a cluster, the holder of the first partition runs them. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { InvalidOptionError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
+import { hostId } from '../../../platform/host-address.ts';
+import { unlessAborted } from '../abort.ts';
+import type { BackendContext, StartedFleet } from '../backend.ts';
+import { haltsOf } from '../monitoring.ts';
+import { partitionHost } from '../names.ts';
+import type { RunningFleet } from '../types.ts';
+import { loadKafka } from './kafka.ts';
+import { runSink, runSource, type Transfer } from './transfer.ts';
+import type { Source } from './types.ts';
+
+const POLL_MS = 250;
+const RETRY_MS_MAX = 5_000;
+
+interface Connector {
+  readonly name: string;
+  readonly label: string;
+  readonly run: (transfer: Transfer) => Promise<void>;
+  problem?: string | undefined;
+}
+
+/** They run until the fleet stops. Returns the fleet's readiness with their problems added. */
+export async function startTopics(context: BackendContext, fleet: StartedFleet): Promise<Pick<RunningFleet, 'readiness'>> {
+  const { name, sources, sinks } = context.definition;
+  if ([...sources, ...sinks].some((one) => 'kafka' in one)) await loadKafka();
+  const connectors: Connector[] = [
+    ...sources.map((one) => ({ ...identify(name, 'source', one), run: (how: Transfer) => runSource(one, how) })),
+    ...sinks.map((one) => ({ ...identify(name, 'sink', one), run: (how: Transfer) => runSink(one, how) })),
+  ];
+  const twice = connectors.find((one, i) => connectors.findIndex((other) => other.name === one.name) < i);
+  if (twice !== undefined)
+    throw new InvalidOptionError(`fleet ${name}: ${twice.label} has the name of another: give each its own "name"`);
+  for (const connector of connectors) void keepConnected(connector, context, fleet);
+  return {
+    async readiness() {
+      const { status, reasons } = await fleet.methods.readiness();
+      const problems = connectors.flatMap(({ problem }) => problem ?? []);
+      return { status: status === 'ready' && problems.length > 0 ? 'degraded' : status, reasons: [...reasons, ...problems] };
+    },
+  };
+}
+
+function identify(fleet: string, role: string, topic: Source): Pick<Connector, 'name' | 'label'> {
+  const place = 'kafka' in topic ? `kafka:${topic.topic}` : 'nats' in topic ? `nats:${topic.subject}` : `fleet:${topic.fleet}`;
+  const hash = sha256Hex(`${role} ${place} ${topic.contract.type.replace(/\.v\d+$/, '')}`).slice(0, 12);
+  return { name: topic.name ?? `skein-${fleet}-${hash}`, label: `the ${role} ${place}` };
+}
+
+async function keepConnected(connector: Connector, context: BackendContext, fleet: StartedFleet): Promise<void> {
+  const { signal } = context.stopping;
+  let retryMs = POLL_MS;
+  const report = (level: 'info' | 'warn', detail: string): void => {
+    if (context.report !== undefined) context.report({ kind: 'topic', level, detail });
+    else if (level === 'warn') process.emitWarning(detail, 'SkeinWarning');
+  };
+  const onHealthy = (): void => {
+    if (connector.problem !== undefined) report('info', `${connector.label} has recovered`);
+    [connector.problem, retryMs] = [undefined, POLL_MS];
+  };
+  while (!signal.aborted) {
+    try {
+      if (fleet.isLeader?.() === false) connector.problem = undefined;
+      else await runSession(connector, context, fleet, onHealthy);
+    } catch (error) {
+      const problem = `${connector.label} has failed, and is retried: ${describeError(error)}`;
+      if (problem !== connector.problem) report('warn', problem);
+      [connector.problem, retryMs] = [problem, Math.min(2 * retryMs, RETRY_MS_MAX)];
+    }
+    await sleep(retryMs, undefined, { signal }).catch(() => {});
+  }
+}
+
+async function runSession(
+  { name, label, run }: Connector,
+  context: BackendContext,
+  fleet: StartedFleet,
+  onHealthy: () => void,
+): Promise<void> {
+  const { definition, how, stopping } = context;
+  const ended = new AbortController();
+  const signal = AbortSignal.any([stopping.signal, ended.signal]);
+  const watch = setInterval(() => fleet.isLeader?.() === false && ended.abort(), POLL_MS);
+  const scopes = ['global', `agent/${definition.name}`, `host/${hostId('flow', partitionHost(definition.name, 0))}`];
+  const unhalted = async (): Promise<void> => {
+    signal.throwIfAborted();
+    while (haltsOf(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
+  };
+  const defer: Transfer['defer'] = (close) => {
+    const quietly = (): void => void close().catch(() => {}); // the connection may be broken already
+    if (signal.aborted) quietly();
+    signal.throwIfAborted();
+    signal.addEventListener('abort', quietly, { once: true });
+  };
+  try {
+    const { promise: failed, reject: fail } = Promise.withResolvers<never>();
+    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted, defer };
+    await unlessAborted(Promise.race([run(transfer), failed]), signal);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    clearInterval(watch);
+    ended.abort();
+  }
+}
+
+/** The Kafka client wraps the cause in a list of its attempts. */
+function describeError(error: unknown): string {
+  return error instanceof AggregateError && error.errors.length > 0 ? describeError(error.errors.at(-1)) : messageOf(error);
+}
