@@ -46,6 +46,7 @@ const releaser = agent('releaser', { offers: [Release] }, async (release, ctx) =
 export default fleet({
   name: 'on-call',
   agents: [responder, ...shards, coder, releaser],
+  sources: [{ contract: Alert, nats: process.env['SKEIN_NATS']!, subject: 'alerts' }],
   budget: { usd: 10 },
   policy: `@approval("a release needs a person")
     forbid (principal, action == Action::"ops.intent.release.v1", resource);`,

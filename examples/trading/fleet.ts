@@ -12,7 +12,7 @@ import { portfolio } from './agents/portfolio.ts';
 import { reporter } from './agents/reporter.ts';
 import { risk, SelloffExit } from './agents/risk.ts';
 import { signal } from './agents/signal.ts';
-import { Execution, Valuation } from './contracts.ts';
+import { Execution, Session, Valuation } from './contracts.ts';
 import { PaperVenue } from './paper-venue.ts';
 import type { Venue } from './venue.ts';
 
@@ -22,11 +22,13 @@ export interface DeskOptions {
   readonly seed: string;
   /** Leaves out the rule that waits for a person. */
   readonly unattended?: boolean;
+  /** Kafka brokers, as `host:port`, from whose topic `prices` the desk takes its sessions. */
+  readonly brokers?: readonly string[] | undefined;
 }
 
 export const DEFAULT_SEED = 'a quiet day';
 
-export function tradingDesk({ venue, archive, seed, unattended = false }: DeskOptions): FleetDefinition {
+export function tradingDesk({ venue, archive, seed, unattended = false, brokers }: DeskOptions): FleetDefinition {
   const rules = unattended ? ['limits'] : ['limits', 'approval'];
   const policy = rules.map((name) => readFileSync(new URL(`policy/${name}.cedar`, import.meta.url), 'utf8')).join('\n');
   return fleet({
@@ -43,6 +45,7 @@ export function tradingDesk({ venue, archive, seed, unattended = false }: DeskOp
       compliance(archive),
       reporter,
     ],
+    sources: brokers === undefined ? [] : [{ contract: Session, kafka: { brokers }, topic: 'prices' }],
     outputs: [Execution, Valuation],
     policy,
     flags: [SelloffExit, Hedging],
@@ -59,4 +62,5 @@ export default tradingDesk({
   venue: new PaperVenue('venue.jsonl', DEFAULT_SEED),
   archive: fileArchive('archive.jsonl'),
   seed: DEFAULT_SEED,
+  brokers: process.env['DESK_KAFKA']?.split(','),
 });

@@ -1,9 +1,11 @@
 import { existsSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { beforeAll, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { documentOf, jsonLines, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
+import { hasKafka, startKafka } from '../../test/fixtures/kafka.ts';
 import { blockOf, blocksOf } from '../../test/manual/examples.ts';
+import { SOAK } from '../../test/seeds.ts';
 import { loadPrices } from './prices.ts';
 
 const page = blocksOf('examples/trading/README.md');
@@ -111,3 +113,23 @@ it('runs under skein up, where the first order waits for a person', async () => 
   expect(JSON.stringify(await documentOf(own, 'skein postmortem desk'))).toContain('set the flag selloff-exit to false');
   expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ symbol: SYMBOL, side: 'BUY' });
 }, 180_000);
+
+if (SOAK)
+  describe.skipIf(!hasKafka)('with Kafka', () => {
+    it('decides the same first order from a topic as from a file, past an invalid record', async () => {
+      const kafka = await startKafka();
+      onTestFinished(() => kafka.stop());
+      await kafka.createTopic('prices');
+      const own = copy();
+      const records = jsonLines((await own.run('node main.ts --sessions --prices prices.csv')).stdout);
+      // One at a time, which keeps them in one partition.
+      for (const { data } of [{ data: 'no session' }, ...records]) await kafka.produce('prices', [JSON.stringify(data)]);
+      const desk = own.start('exec skein up', { env: { DESK_KAFKA: kafka.brokers.join(',') } });
+      await desk.waitFor(/"event":"approval"/);
+      await documentOf(own, 'skein approve --all');
+      await desk.waitFor(/"event":"output".*desk\.event\.execution/);
+      await desk.stop();
+      const { clientOrderId, size, bar } = placed('whole')[0].order;
+      expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ clientOrderId, size, bar });
+    }, 180_000);
+  });

@@ -80,7 +80,8 @@ it('the hedger brings the volatility down to its target, and closes a hedge that
   expect(await hedge(10_000, 0.03, '-7500')).toMatchObject([{ side: 'BUY', size: '7500' }]);
 });
 
-it('no order understates its notional or goes around the guard', async () => {
+it('no order understates its notional or goes around the guard', async ({ annotate }) => {
+  await annotate('opens two fleets, and loads the Cedar engine');
   const terms = { id: 'a', side: 'BUY', size: '1000', notional: 1, decisionPrice: 100, newSymbol: false };
   const order = { ...terms, decidedOn: '2024-03-01', date: '2024-03-04', bar };
   const guard = await opened(fleet({ name: 'desk', agents: [policyGuard('')] }));

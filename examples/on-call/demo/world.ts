@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { connectFleet } from 'skein/fleet';
-import { forwardAlerts } from '../topic.ts';
 import { startServers } from './cluster.ts';
 import { startGateway } from './gateway.ts';
 import { chooseVictim, type Point } from './kill.ts';
@@ -50,6 +49,5 @@ export async function startWorld(workspace: Workspace, killSeed: number | null, 
   }
 
   const team = await connectFleet({ store: cluster.store, nats: cluster.nats });
-  void forwardAlerts(connection, team);
   return { cluster, nodes, origin, gateways, requests, killed, team, reach, publish, say };
 }
