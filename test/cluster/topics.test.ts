@@ -81,6 +81,29 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
     },
     180_000,
   );
+
+  if (SOAK && hasKafka)
+    it('continue from Kafka after a node has left and the broker has restarted, and retry an invalid record', async () => {
+      const broker = await startKafka();
+      onTestFinished(() => broker.stop());
+      await broker.createTopic('in');
+      const cluster = await servers.create({ partitions: 2 });
+      const [seen, source] = [[], { kafka: { brokers: broker.brokers }, topic: 'in' }];
+      const first = await cluster.open(collector(seen, source));
+      await broker.produce('in', ['{"n":1}', '{"n":1.5}']);
+      await until(async () => seen.length === 1 && (await first.deadLetters()).length === 1);
+      await first.drain();
+      const Wider = defineContract('done', Type.Object({ n: Type.Number() }));
+      const see = agent('see', { inputs: [Wider] }, ({ n }) => void seen.push(n));
+      const next = await cluster.open(fleet({ name: 'audit', agents: [see], sources: [{ contract: Wider, ...source }] }));
+      await next.retry((await next.deadLetters())[0].key);
+      const isDown = async () => (await next.readiness()).reasons.join().includes('kafka:in has failed');
+      await broker.restart(() => until(isDown));
+      await until(async () => !(await isDown()));
+      await broker.produce('in', ['{"n":2}']);
+      await until(() => seen.length >= 3);
+      expect(sorted(seen)).toEqual([1, 1.5, 2]);
+    }, 300_000);
 });
 
 describe.skipIf(!hasKafka)('with Kafka', () => {

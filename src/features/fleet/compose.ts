@@ -2,8 +2,7 @@
 import { canonicalJson } from '../../core/kernel/index.ts';
 import { FLOW_ROOM, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { NonRetryableError } from '../flow/failures.ts';
-import { type Agent, agent as defineAgent } from '../flow/open.ts';
+import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
 import { callbackMethod } from './callback-url.ts';
 import { flagMethod } from './flags/read.ts';
