@@ -9,7 +9,7 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 const BATCH = 1_000;
 const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
 
-export default async function kafkaBench({ rounds = 5, batches = 20 } = {}): Promise<readonly Measurement[]> {
+export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Promise<readonly Measurement[]> {
   if (!hasKafka) throw new Error('this benchmark needs Java 17 and the Kafka jars that .ci/run installs');
   const orders = Array.from({ length: batches }, (_, i) => Array.from({ length: BATCH }, (__, j) => ({ n: i * BATCH + j })));
   const broker = await startKafka();
