@@ -14,7 +14,7 @@ export type {
   MeshMember,
 } from './features/fleet/mesh/types.ts';
 export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from './features/flow/mesh-types.ts';
-export type { MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/index.ts';
+export type { MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/members/types.ts';
 export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
 export type {
   Gather,

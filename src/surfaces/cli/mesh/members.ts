@@ -1,7 +1,6 @@
 /** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
 import { meshOf } from '../../../features/fleet/client.ts';
-import type { MeshMember } from '../../../features/fleet/index.ts';
-import type { MeshHealth } from '../../../features/mesh/core/index.ts';
+import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
@@ -11,6 +10,8 @@ import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { nameOf, withFleet } from '../fleet/running-fleet.ts';
+
+type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 const ROWS_MAX = 50;
 

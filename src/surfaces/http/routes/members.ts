@@ -17,7 +17,7 @@ const REQUEST = {
 };
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
 const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
-const Breaker = Type.Enum(['closed', 'open', 'half-open']);
+const CircuitState = Type.Enum(['closed', 'open', 'half-open']);
 const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
 const Answer = Type.Object(
   { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
@@ -45,7 +45,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           sector: Type.Optional(Type.String()),
           cluster: Type.Optional(Type.String()),
           role: Type.Optional(Type.Enum(['lead', 'member'])),
-          breaker: Type.Optional(Breaker),
+          breaker: Type.Optional(CircuitState),
           labels: Labels,
           actions: Names,
           offers: Names,
