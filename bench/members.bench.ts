@@ -61,8 +61,8 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
   compiled();
   const { PREPARE_MS_MAX } = await import('./members/workload.ts');
   const few = await withCluster(2, async (cluster) => ({
-    traffic: (await act(cluster, 'instant', 'exceptions')).sectorBytes,
     heap: await idleBytes(cluster),
+    traffic: (await act(cluster, 'instant', 'exceptions')).sectorBytes,
   }));
   return withCluster(MEMBERS / LINKS.length, async (cluster) => {
     const compare = async (workload: Workload): Promise<Comparison> => {
@@ -77,9 +77,9 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
       }
       return rounds;
     };
+    const bytes = ((await idleBytes(cluster)) - few.heap) / (MEMBERS - 2 * LINKS.length);
     const [instant, mixed] = [await compare('instant'), await compare('mixed')];
     const summarized = await act(cluster, 'instant', 'exceptions');
-    const bytes = ((await idleBytes(cluster)) - few.heap) / (MEMBERS - 2 * LINKS.length);
     const names = { receipt: 'act on receipt', fixed: 'fixed safe T' };
     const row = (name: string, rounds: typeof mixed, key: keyof Round, baseline: keyof typeof names): Measurement => ({
       name,
@@ -176,9 +176,10 @@ function order<K extends keyof Orders>(
   return replyOf(child) as Promise<Awaited<ReturnType<Orders[K]>>>;
 }
 
-/** Measured after operations, so that what members keep of it counts. */
+/** After one operation, so that what members keep of it counts. Compare processes of equal age: older ones have freed start-up code. */
 async function idleBytes(cluster: Cluster): Promise<number> {
-  await sleep(2 * LINK_MS_MAX); // until the root's release has arrived
+  await act(cluster, 'instant');
+  await sleep(SETTLE_MS);
   const sizes = await Promise.all([cluster.root, ...cluster.nodes].map((node) => order(node, 'heapBytes')));
   return sizes.reduce((sum, size) => sum + size);
 }

@@ -64,7 +64,7 @@ export class Ballot {
   verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
     const { at, votesBy } = this.plan;
     const tally = `${prepared} of ${invited} members prepared`;
-    const needed = `the quorum is ${this.#quorum}`;
+    const needed = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
     const abort = (reason: string, timedOut = false): DecisionRecord => ({ decision: 'abort', at, reason, timedOut });
     if (invited === 0) return abort('no active member matches');
     if (!this.#isQuorum(prepared + pending, invited))
