@@ -22,7 +22,7 @@ test.each(Object.entries(generatedFiles()))('%s is up to date', (path, text) => 
 });
 
 test('schema/ holds only generated files', () => {
-  expect(readdirSync(join(ROOT, 'schema')).toSorted()).toEqual(Object.keys(SCHEMAS).toSorted());
+  expect(readdirSync(join(ROOT, 'schema')).toSorted()).toEqual([...Object.keys(SCHEMAS), 'http-api.d.ts'].toSorted());
 });
 
 test('every metric in the source has a help text', () => {

@@ -12,10 +12,10 @@ export interface Lexeme {
 }
 
 /**
- * `js-tokens` reads plain JavaScript, where the slash in TypeScript's `a! / b` and in JSX's `</b>` starts a regular expression that
- * swallows the rest of the line. It is given a copy with `@` in place of the character before such a slash.
+ * `js-tokens` reads plain JavaScript, where the slash in TypeScript's `a! / b` and in JSX's `</b>` and `} />` starts a regular expression
+ * that swallows the rest of the line. It is given a copy with `@` in place of the character before such a slash.
  */
-const BEFORE_PLAIN_SLASH = /(?<=[\w$)\]])!(?= \/[ =])|<(?=\/[A-Za-z>])/g;
+const BEFORE_PLAIN_SLASH = /(?<=[\w$)\]])!(?= \/[ =])|<(?=\/[A-Za-z>])|(?<=\}) (?=\/>)/g;
 
 /** Accepts any text. Throws a `RangeError` only for a single literal of several million characters. */
 export function lex(text: string): Lexeme[] {
@@ -56,7 +56,7 @@ function classify(token: JsToken, source: string): readonly [Lexeme['kind'], str
       return ['comment', source.slice(0, token.closed ? -2 : undefined)];
     case 'Punctuator':
     case 'Invalid':
-      return ['punctuator', source];
+      return source === ' ' ? null : ['punctuator', source];
     default:
       return null;
   }
