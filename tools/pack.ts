@@ -5,9 +5,9 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import ts from 'typescript-classic';
 import { writeDistManifest } from './dist-manifest.ts';
 import { writeBridges } from './pack/bridges.ts';
+import { compactJavaScript } from './pack/compact.ts';
 
 rmSync('dist', { recursive: true, force: true });
 const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
@@ -33,15 +33,12 @@ for (let file = ahead.pop(); file !== undefined; file = ahead.pop()) {
     ahead.push(resolve(dirname(file), `${name!}.d.ts`));
 }
 
-// The compiler's own `removeComments` would also remove the TSDoc from the declarations.
-const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind.LineFeed });
 for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const path = join('dist', name);
   // Without its build info, the next `tsc -b` writes every file again.
   if (name.endsWith('.tsbuildinfo') || (name.endsWith('.d.ts') && !reached.has(resolve(path)))) rmSync(path);
   // The bundle replaces the page's modules, of which the server imports one.
   else if (/^surfaces\/console\/page\/(?!cells\.js$).*\.js$/.test(name)) rmSync(path);
-  else if (name.endsWith('.js'))
-    writeFileSync(path, printer.printFile(ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true)));
+  else if (name.endsWith('.js')) writeFileSync(path, compactJavaScript(readFileSync(path, 'utf8')));
 }
 await import('./console.ts');

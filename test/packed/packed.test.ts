@@ -18,7 +18,9 @@ import { FRAMEWORK_FILES } from './frameworks.ts';
 import { belongings, call, type Said, tool } from './skein.ts';
 import { SOAK } from '../seeds.ts';
 
-const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url)).toSorted();
+const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url))
+  .filter((name) => name.endsWith('.json'))
+  .toSorted();
 const SCHEMA = JSON.parse(readFileSync(new URL('../../schema/run-summary.v1.json', import.meta.url), 'utf8')) as TSchema;
 const TSC = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url));
 const TYPES = fileURLToPath(new URL('../../node_modules/@types', import.meta.url));
@@ -51,6 +53,8 @@ describe('what is published', () => {
       'README.md',
       'dist/features/run/adapters/agents/presets/presets.json',
       'dist/package.json',
+      'dist/surfaces/console/public/app.css',
+      'dist/surfaces/console/public/licenses.txt',
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);

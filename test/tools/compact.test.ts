@@ -1,0 +1,9 @@
+import { expect, it } from 'vitest';
+import { compactJavaScript } from '../../tools/pack/compact.ts';
+
+it('packed code loses its comments and spaces, but not those in its literals', () => {
+  const literals = '`a\n    b ${c}\n        // d` + "e\\\n    f"';
+  expect(compactJavaScript(`function f() {\n  // why\n  return ${literals};\n}`)).toBe(
+    `function f() {\n\treturn ${literals};\n}\n`,
+  );
+});
