@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { dirname, join, resolve } from 'node:path';
 import { writeDistManifest } from './dist-manifest.ts';
 import { writeBridges } from './pack/bridges.ts';
-import { compactJavaScript } from './pack/compact.ts';
+import { compactJavaScript, indentWithTabs } from './pack/compact.ts';
 
 rmSync('dist', { recursive: true, force: true });
 const projects = ['src/surfaces/cli', 'src', 'src/features/run/goals', 'src/features/decide/core'];
@@ -40,5 +40,6 @@ for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   // The bundle replaces the page's modules, of which the server imports one.
   else if (/^surfaces\/console\/page\/(?!cells\.js$).*\.js$/.test(name)) rmSync(path);
   else if (name.endsWith('.js')) writeFileSync(path, compactJavaScript(readFileSync(path, 'utf8')));
+  else if (name.endsWith('.d.ts')) writeFileSync(path, indentWithTabs(readFileSync(path, 'utf8')));
 }
 await import('./console.ts');
