@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { connectFleet } from '../../src/fleet.ts';
 import { backlogTests, Job, shop } from '../features/fleet/backlog.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
-import { hasCluster, useCluster } from './cluster.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster', { timeout: 120_000 }, () => {
   const servers = useCluster();
@@ -29,6 +29,27 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster
     expect([await nodes[0].result('secret-1'), await nodes[1].result('secret-2')]).toEqual(['secret', 'secret']);
     await expect.poll(rows).toEqual([]);
     expect(handled).toHaveLength(2);
+  });
+
+  it('fails no request whose connection to the database is lost', async () => {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
+    const place = clusterPlace(cluster);
+    const app = await place.open(shop());
+    const { database } = await cluster.link();
+    const lookups = "FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%fleet_backlog%id_hash%'";
+    for (const caller of [app, await place.connect()]) {
+      const [a, b] = [await caller.send(Job, { n: 'wait' }), await caller.send(Job, { n: 'wait' })];
+      const { answers } = await database.transaction(async (transaction) => {
+        await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0; LOCK TABLE skein.fleet_backlog');
+        const asked = Promise.allSettled([caller.signal(a.id, 'go', 7), caller.cancel(b.id), caller.result('unknown')]);
+        await until(async () => (await database.query(`SELECT 1 ${lookups}`, [])).length >= 3);
+        await database.query(`SELECT pg_terminate_backend(pid, 60000) ${lookups}`, []);
+        return { answers: asked };
+      });
+      expect(await answers).toMatchObject([{ value: true }, { status: 'fulfilled' }, { reason: { code: 'not-found' } }]);
+      expect(await caller.result(a.id)).toBe(7);
+      await expect(caller.result(b.id)).rejects.toMatchObject({ code: 'cancelled' });
+    }
   });
 
   it('is refused if a region has its own database', async () => {

@@ -83,7 +83,10 @@ export class FleetConnection {
         slots.run(() => this.#exchange(request)),
         signal,
       );
-      if (typeof answer !== 'string') {
+      if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
+        // The node's database is restarting or failing over.
+        if (Date.now() - lastSeen >= this.#reconnectMs) throw decodeError(answer.error);
+      } else if (typeof answer !== 'string') {
         if ('value' in answer) return answer.value as T;
         if ('error' in answer && answer.error.code !== 'closed') throw decodeError(answer.error);
         lastSeen = Date.now();

@@ -118,7 +118,8 @@ export class World {
         appendFileSync(join(this.directory, `${name}.log`), data);
       });
     void child.ended.then((code) => {
-      if (!child.isStopping) this.#failure ??= `${name} ended by itself, with ${code ?? child.signalCode}`;
+      if (!child.isStopping)
+        this.#failure ??= `${name} ended by itself, with ${code ?? child.signalCode}: ${child.output.slice(-1000)}`;
     });
     return child;
   }

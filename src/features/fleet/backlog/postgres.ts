@@ -1,6 +1,6 @@
 /** The backlog of a cluster: a table in its main database, encrypted if the fleet is. */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import { migrate } from '../../../runtime/postgres/index.ts';
+import { despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { readRegions } from '../cluster/regions/registry.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { Backlog, type QueuedMessage } from './table.ts';
@@ -15,7 +15,8 @@ const SEALED = 'sealed:';
 
 type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 
-export async function postgresBacklog(link: Link): Promise<Backlog> {
+/** Until `giveUp` is aborted, its methods wait out an outage of the database. Without it, they fail at once. */
+export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
   const { database, fleet } = link;
   await migrate(database, 'backlog', STEPS);
   const cipher = await link.cipher();
@@ -23,7 +24,7 @@ export async function postgresBacklog(link: Link): Promise<Backlog> {
     {
       table: 'skein.fleet_backlog',
       exists: () => true,
-      query: (text, values) => database.query(text, values),
+      query: (text, values) => despiteOutage(() => database.query(text, values), giveUp),
       seal: async (json) => (cipher === null ? json : SEALED + cipher.encryptBytes(Buffer.from(json)).toString('base64')),
       open: async (stored) =>
         cipher !== null && stored.startsWith(SEALED)

@@ -73,7 +73,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
           stopping: stopping.signal,
           isResponsible,
         });
-      const [queued, embedded] = [await postgresBacklog(node), fileBacklog(home, name)]; // the file is from before the fleet moved to the cluster
+      const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)]; // the file is from before the fleet moved to the cluster
       const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
       const users = plug(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });

@@ -1,4 +1,5 @@
 /** Feature flags on a node. Reads go to the database, so handlers do not depend on the node that holds the first partition. */
+import { despiteOutage } from '../../../runtime/postgres/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { readPartitions } from '../cluster/control/stored.ts';
 import { FLAG_ROOM, FLAG_TABLE, type FlagSetting } from '../core/index.ts';
@@ -14,7 +15,7 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
     stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
   };
   const query = async (): Promise<FlagSettings> => {
-    const [partition] = await readPartitions(first, FLAG_ROOM, [FLAG_TABLE], 1);
+    const [partition] = await despiteOutage(() => readPartitions(first, FLAG_ROOM, [FLAG_TABLE], 1), link.closed);
     return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
   };
   return { read: shared(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
