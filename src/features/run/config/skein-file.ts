@@ -345,12 +345,12 @@ function problemsOf(value: unknown): Finding[] {
     const key = path.join('/');
     if (!found.has(key)) found.set(key, { path, message });
   };
-  const wrong = (above: readonly string[], error: { keyword: string; instancePath: string; message: string }): void => {
+  const wrong = (above: readonly string[], schema: object, error: SchemaError): void => {
     if (error.keyword === 'additionalProperties') return; // named with the nearest key
     const steps = error.instancePath.split('/').slice(1);
     const path = [...above, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
-    add(path, `${path.join('.')} ${error.message}`);
+    add(path, `${path.join('.')} ${describeSchemaError(schema, error)}`);
   };
   const keys = (thing: unknown, path: string[], known: readonly string[]): void => {
     if (!isMap(thing)) return;
@@ -397,24 +397,33 @@ function problemsOf(value: unknown): Finding[] {
       if (isMap(agent) && kinds[0] === 'model') {
         keys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
         keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
-        const styles = AGENTS.model.properties.context.properties.cache.anyOf.map((each) => each.const);
-        const cache = isMap(agent.context) ? agent.context.cache : undefined;
-        if (cache !== undefined && !styles.some((style) => style === cache))
-          add([...path, 'context', 'cache'], `agents.${name}.context.cache must be one of ${styles.join(', ')}`);
       }
       // By itself: an agent that fits no kind would be told only that.
-      for (const error of checking().Errors(schema, agent)[1]) wrong(path, error);
+      for (const error of checking().Errors(schema, agent)[1]) wrong(path, schema, error);
     }
   }
   if (Array.isArray(value.checks))
     for (const [i, check] of value.checks.entries()) {
       keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // By itself: a map with one wrong value would be told that it must be a string.
-      if (isMap(check)) for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], error);
+      if (isMap(check))
+        for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], CheckEntry, error);
     }
   // An agent with a known problem would also be told why it is not of the other two kinds.
   const told = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
   for (const error of checking().Errors(SkeinFile, value)[1])
-    if (!told.some((start) => error.instancePath.startsWith(start))) wrong([], error);
+    if (!told.some((start) => error.instancePath.startsWith(start))) wrong([], SkeinFile, error);
   return [...found.values()].slice(0, 20);
+}
+
+type SchemaError = Readonly<Record<'keyword' | 'schemaPath' | 'instancePath' | 'message', string>>;
+
+/** For a choice of constants the validator names none of them. */
+function describeSchemaError(schema: object, { keyword, schemaPath, message }: SchemaError): string {
+  if (keyword !== 'const' && keyword !== 'type') return message;
+  const steps = schemaPath.split('/').slice(1, -1);
+  const choices = steps.reduce<unknown>((node, step) => (node as Record<string, unknown> | undefined)?.[step], schema);
+  if (!Array.isArray(choices)) return message;
+  const values = choices.map((choice: { readonly const?: string }) => choice.const);
+  return values.includes(undefined) ? message : `must be one of ${values.join(', ')}`;
 }

@@ -54,6 +54,15 @@ limits: { minutes: 20, cost: 5 }
     expect(refused('agents:\n  x: {}\n')[0]).toBe('skein.yaml:2: agent x needs exactly one of preset:, command: and model:');
   });
 
+  test.each(['test', '7'])('a wrong choice, such as %s, gets the valid ones', (value) => {
+    expect(refused(`checks:\n  - { command: make, kind: ${value} }\n`)).toEqual([
+      'skein.yaml:2: checks.0.kind must be one of tests, findings, build',
+    ]);
+    expect(refused(`agents:\n  a: { model: m, context: { cache: ${value} } }\n`).join()).toContain(
+      'context.cache must be one of ',
+    );
+  });
+
   test('broken YAML, a list and a billion laughs are refused with words', () => {
     expect(refused('checks: [npm test')[0]).toMatch(/^skein\.yaml:\d+: /);
     expect(refused('- npm test\n')[0]).toContain('a mapping with the keys checks, setup, directory');
