@@ -79,7 +79,7 @@ export class HaltRecords {
     if (record === null && state !== 'RUNNING') return halted('the host has not read the halt record yet: try again shortly');
     if (record !== null && state !== 'RUNNING' && !HALT_MODES[state].allows.includes(phase))
       return halted(
-        `${record.scope} is ${state} (${haltId(record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
+        `${record.scope} is ${state} (${haltId(record.clusterEpoch ?? record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
       );
     if (lease === null) return halted('this host has no permission lease: waiting for one from the machine with the halt record');
     if (lease.until <= monotonic)

@@ -16,6 +16,8 @@ export interface HaltRecord {
   readonly state: HaltState;
   /** With RUNNING: the epoch of the one halt of this scope that is over. KILLED is never over. */
   readonly ends?: number;
+  /** If the halt, or the one that ends, is a cluster's: its epoch there, by which operators know it. */
+  readonly clusterEpoch?: number;
   readonly by: string;
   readonly reason: string;
   readonly at: Millis;

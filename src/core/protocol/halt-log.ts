@@ -104,6 +104,12 @@ export class HaltLog {
     return this.#followed?.here.get(theirs) ?? null;
   }
 
+  /** The cluster's epoch for a halt of this record; null if it is not one of the cluster's. */
+  clusterEpochOf(halt: number): number | null {
+    const theirs = this.#halts.get(halt)?.relayed?.order.epoch;
+    return theirs !== undefined && this.cluster !== null && this.hereOf(theirs) === halt ? theirs : null;
+  }
+
   /** Who may sign now. */
   get authority(): HaltAuthority {
     return this.#authority;

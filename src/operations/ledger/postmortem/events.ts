@@ -64,12 +64,13 @@ function isHaltRecord(body: Body): body is Body & HaltRecord {
 /** A record that neither halts nor ends a halt is a confirmation, a stage or a change of operators. */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
+  const id = `halt/${Number(halt.clusterEpoch ?? ends ?? epoch)}`;
   if (state !== 'RUNNING') {
     const what = scope === 'global' ? 'everything' : show(scope);
-    return { kind: 'halt', halt, text: `${show(by)} ordered halt/${epoch}, ${state} for ${what}${because(reason)}` };
+    return { kind: 'halt', halt, text: `${show(by)} ordered ${id}, ${state} for ${what}${because(reason)}` };
   }
   if (ends === undefined) return null;
-  return { kind: 'resume', halt, text: `${show(by)} lifted halt/${ends}${because(show(reason).replace(/^halt\/\d+: /, ''))}` };
+  return { kind: 'resume', halt, text: `${show(by)} lifted ${id}${because(show(reason).replace(/^halt\/\d+: /, ''))}` };
 }
 
 function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {

@@ -13,6 +13,7 @@ interface Tracked {
 }
 
 export class HaltTracker {
+  /** By epoch. Each node numbers a cluster's halt differently, so that has the cluster's epoch, negated. */
   readonly #halts = new Map<number, Tracked>();
   #problems: Counted | null = null;
 
@@ -39,21 +40,22 @@ export class HaltTracker {
     }
   }
 
-  #applied({ epoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
-    const known = this.#halts.get(epoch);
+  #applied({ epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
+    const key = clusterEpoch === undefined ? epoch : -clusterEpoch;
+    const known = this.#halts.get(key);
     if (known?.hosts.has(applied.ledger) === true) return;
     const unknown = { before: this.#problems, during: null, lifted: null, recovered: null, timeToRecoverMs: null };
     const account = {
-      ...(known?.account ?? { id: `halt/${epoch}`, scope, level, by, reason, orderedAt, ...unknown }),
+      ...(known?.account ?? { id: `halt/${Math.abs(key)}`, scope, level, by, reason, orderedAt, ...unknown }),
       applied,
       timeToHaltMs: Math.max(0, applied.at - orderedAt),
     };
-    this.#halts.set(epoch, { account, hosts: new Map(known?.hosts).set(applied.ledger, 'halted') });
+    this.#halts.set(key, { account, hosts: new Map(known?.hosts).set(applied.ledger, 'halted') });
     if (known === undefined) this.#problems = null;
   }
 
-  #lifted({ ends, by, at }: HaltRecord, cited: Citation): void {
-    const tracked = ends === undefined ? undefined : this.#halts.get(ends);
+  #lifted({ ends, clusterEpoch, by, at }: HaltRecord, cited: Citation): void {
+    const tracked = ends === undefined ? undefined : (this.#halts.get(-(clusterEpoch ?? 0)) ?? this.#halts.get(ends));
     if (tracked === undefined) return;
     const { account, hosts } = tracked;
     hosts.set(cited.ledger, 'lifted');

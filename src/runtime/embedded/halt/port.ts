@@ -97,7 +97,15 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
 
 /** A half confirmed resume and a stage end nothing; they are told for their epoch. */
 function recordOf({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
-  if (kind === 'halt') return { scope, epoch, state: level!, by, reason, at };
+  const halt = kind === 'halt' ? epoch : names;
+  const clusterEpoch = halt === null ? null : log.clusterEpochOf(halt);
+  const common = { scope, epoch, by, at, ...(clusterEpoch === null ? {} : { clusterEpoch }) };
+  if (kind === 'halt') return { ...common, state: level!, reason };
   const ends = names !== null && log.endedBy(names) === epoch ? { ends: names } : {};
-  return { scope, epoch, state: 'RUNNING', ...ends, by, reason: names === null ? reason : `${haltId(names)}: ${reason}`, at };
+  return {
+    ...common,
+    state: 'RUNNING',
+    ...ends,
+    reason: names === null ? reason : `${haltId(clusterEpoch ?? names)}: ${reason}`,
+  };
 }
