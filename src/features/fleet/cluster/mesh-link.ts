@@ -1,9 +1,9 @@
 /** Connects a node's sector coordinator to the root of the mesh, and runs that root while this node has its lease. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
-import type { Frame, OperationRecords } from '../../mesh/core/index.ts';
+import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { ledgerEntry, PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';
@@ -71,6 +71,14 @@ export class ClusterMeshLink implements MeshLink {
     return this.#started!.tables.store(id, records, null);
   }
 
+  /** It does not wait for the ledger, so that a quarantine works while the first partition has no node. */
+  async storeSector(record: SectorRecord, entry: Json): Promise<void> {
+    const key = await this.#started!.tables.storeSector(this.node, record);
+    appendToLedger(this.#node, `mesh-sector/${key}`, entry, this.#closed.signal).catch((error: unknown) =>
+      this.#report('recording the quarantines of the mesh', error),
+    );
+  }
+
   /** The next root continues the operations that are under way. */
   async close(): Promise<void> {
     if (this.#root !== null) await Promise.race([this.#record(), sleep(CLOSING_MS, undefined, { ref: false })]);
@@ -86,6 +94,7 @@ export class ClusterMeshLink implements MeshLink {
   async #start(handlers: LinkHandlers): Promise<void> {
     const node = this.#node;
     const tables = await MeshTables.open(node);
+    handlers.onRestored(await tables.loadSector(this.node));
     node.receivePosts((post, from) => this.#receive(post as Post, from));
     this.#started = { tables, handlers };
     node.monitor({

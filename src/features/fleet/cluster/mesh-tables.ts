@@ -1,9 +1,9 @@
-/** The mesh in PostgreSQL: the lease of its root, and its operations. The tables are created when a node first uses the mesh. */
+/** The mesh in PostgreSQL: the lease of its root, its operations and its quarantines. The tables are created on first use. */
 import { createHash } from 'node:crypto';
 import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
-import type { OperationRecords } from '../../mesh/core/index.ts';
+import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
@@ -18,6 +18,19 @@ const STEPS = [
   CREATE INDEX mesh_operation_finished ON skein.mesh_operation (fleet, finished_at);
   CREATE INDEX mesh_operation_unrecorded ON skein.mesh_operation (fleet) WHERE NOT recorded`,
 ];
+
+// A component of its own, so that nodes of an earlier release can still open the tables above.
+const SECTOR_STEPS = [
+  `CREATE TABLE skein.mesh_sector (
+    fleet text, node text, session text NOT NULL, revision integer NOT NULL, record text NOT NULL, PRIMARY KEY (fleet, node)
+  )`,
+];
+
+/** Neither a former process of the node nor a write that timed out can replace a later record. */
+const WRITE_SECTOR = `
+  INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAlive('$3')}
+  ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5 WHERE s.session <> $3 OR s.revision <= $4
+  RETURNING revision`;
 
 const CLAIM = `
   INSERT INTO skein.mesh_root AS r VALUES ($1, 1, $2)
@@ -46,6 +59,7 @@ export class MeshTables {
   readonly #fleet: string;
   readonly #session: string;
   readonly #cipher: StoreCipher | null;
+  #revision = 0;
 
   private constructor({ database, fleet, session }: ClusterNode, cipher: StoreCipher | null) {
     [this.#database, this.#fleet, this.#session, this.#cipher] = [database, fleet.name, session, cipher];
@@ -53,6 +67,7 @@ export class MeshTables {
 
   static async open(node: ClusterNode): Promise<MeshTables> {
     await migrate(node.database, 'mesh', STEPS);
+    await migrate(node.database, 'mesh-sector', SECTOR_STEPS);
     return new MeshTables(node, await node.cipher());
   }
 
@@ -83,6 +98,20 @@ export class MeshTables {
     const [row] = await this.#database.query<Row>(WRITE, values);
     if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
     return this.#recordsOf(row);
+  }
+
+  async loadSector(node: string): Promise<SectorRecord | null> {
+    const query = 'SELECT record FROM skein.mesh_sector WHERE fleet = $1 AND node = $2';
+    const [row] = await this.#database.query<{ record: string }>(query, [this.#fleet, node]);
+    return row === undefined ? null : ((await this.#decode(row.record)) as SectorRecord);
+  }
+
+  /** Returns a key that is unique to this write. */
+  async storeSector(node: string, record: SectorRecord): Promise<string> {
+    const revision = ++this.#revision;
+    const rows = await this.#database.query(WRITE_SECTOR, [this.#fleet, node, this.#session, revision, this.#encode(record)]);
+    if (rows.length === 0) throw new StoreError('busy', `the node ${node} has no lease`);
+    return `${this.#session}/${revision}`;
   }
 
   /** The operations without a result, except the local ones of live nodes. */

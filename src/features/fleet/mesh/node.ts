@@ -24,7 +24,7 @@ import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
 import { countResult } from './metrics.ts';
-import { type OperationLog, openOperationLog } from './operation-log.ts';
+import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
@@ -83,8 +83,11 @@ export class MeshNode implements Sector {
 
   /** Resolves once the acting agents of this node are members. */
   async start(): Promise<void> {
-    const { definition, link } = this.#options;
+    const { definition, home, link } = this.#options;
+    const onRestored = (record: protocol.SectorRecord | null): void => this.#driver.handle({ type: 'restore', record });
+    if (link === undefined) onRestored(hasOperationLog(definition, home) ? await (await this.#openLog()).loadSector() : null);
     await link?.start({
+      onRestored,
       onFrame: (frame) => this.#driver.handle({ type: 'root-frame', frame }),
       onRootChanged: () => this.#driver.handle({ type: 'root-changed' }),
     });
@@ -162,8 +165,13 @@ export class MeshNode implements Sector {
   /** Resolves with the names of the members whose state has changed. */
   async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
     const selection = names === undefined ? {} : { members: await this.#expand(names, false) };
-    const { members } = await this.#survey(selection, { [how]: true });
-    return members.map(({ name }) => name).toSorted();
+    const { members, sectors = [] } = await this.#survey(selection, { [how]: true });
+    const failed = sectors.find(({ storeError }) => storeError !== undefined);
+    if (failed !== undefined)
+      throw new StorageError(
+        `the ${how} is in force, but ${failed.name} could not store it and keeps trying: ${failed.storeError}`,
+      );
+    return [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)].toSorted();
   }
 
   async status(): Promise<protocol.MeshHealth> {
@@ -249,6 +257,11 @@ export class MeshNode implements Sector {
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'tripped':
         return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
+      case 'store-sector':
+        return void this.#storeSector(effect.record).then(
+          () => this.#driver.handle({ type: 'sector-stored' }),
+          (error: unknown) => this.#driver.handle({ type: 'sector-stored', error: messageOf(error) }),
+        );
       case 'store': {
         const { id } = effect;
         return void this.#store()
@@ -261,16 +274,22 @@ export class MeshNode implements Sector {
     }
   }
 
-  async #store(): Promise<Pick<MeshLink, 'store'>> {
-    const { definition, home, link } = this.#options;
+  async #storeSector(record: protocol.SectorRecord): Promise<void> {
+    const sector = `sector/${this.#options.link?.node ?? 'local'}`;
+    const entry = { sector, quarantined: record.quarantines.length, recordSha256: sha256Hex(JSON.stringify(record)) };
+    await (await this.#store()).storeSector(record, entry);
+  }
+
+  async #store(): Promise<MeshLink | OperationLog> {
     if (this.#closed !== null) throw this.#closed;
-    return (
-      link ??
-      (this.#log ??= openOperationLog(definition, home).catch((error: unknown) => {
-        this.#log = null;
-        throw error;
-      }))
-    );
+    return this.#options.link ?? this.#openLog();
+  }
+
+  #openLog(): Promise<OperationLog> {
+    return (this.#log ??= openOperationLog(this.#options.definition, this.#options.home).catch((error: unknown) => {
+      this.#log = null;
+      throw error;
+    }));
   }
 
   #endAct(id: string): OpenAct | undefined {

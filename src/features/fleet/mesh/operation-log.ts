@@ -1,19 +1,27 @@
 /** The durable store of an embedded fleet's operations: a host of its own in the state directory, with its own ledger. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Json } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../../flow/payloads.ts';
-import type { OperationRecords } from '../../mesh/core/index.ts';
+import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { ledgerEntry, PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
-import { OPERATION_ROOM, OperationRoom, PART_TABLE, StorePart } from './operation-room.ts';
+import { OPERATION_ROOM, OperationRoom, PART_TABLE, SECTOR_KEY, StorePart } from './operation-room.ts';
 
-export interface OperationLog extends Pick<MeshLink, 'store'> {
+const SECTOR = "the mesh's quarantines";
+
+export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector'> {
+  loadSector(): Promise<SectorRecord | null>;
   close(): Promise<void>;
+}
+
+export function hasOperationLog({ name }: FleetDefinition, home: string): boolean {
+  return existsSync(join(home, 'hosts', hostId(OPERATION_REALM, name)));
 }
 
 export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
@@ -33,6 +41,14 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
       const found = await host.read(OPERATION_ROOM, { table: PART_TABLE, keys: PARTS.map((part) => `${part}/${id}`) });
       const parts = found.map(async ({ key, value }) => [key.slice(0, key.indexOf('/')), await loadPayload(blobs, value, what)]);
       return Object.fromEntries(await Promise.all(parts)) as OperationRecords;
+    },
+    async storeSector(sector, entry) {
+      const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR);
+      await host.say(StorePart, { id: '', part: SECTOR_KEY, record, entry }, { priority: 0 });
+    },
+    async loadSector() {
+      const [found] = await host.read(OPERATION_ROOM, { table: PART_TABLE, keys: [SECTOR_KEY] });
+      return found === undefined ? null : ((await loadPayload(blobs, found.value, SECTOR)) as unknown as SectorRecord);
     },
     close: () => host.close(),
   };

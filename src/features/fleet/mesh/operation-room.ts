@@ -6,6 +6,8 @@ import { type Contract, defineContract, Type } from '../../../core/protocol/inde
 export const OPERATION_ROOM = 'operations';
 /** Keyed by `<part>/<id>`. */
 export const PART_TABLE = 'part';
+/** The key of the sector's record in that table. Unlike a part, it is replaced and never expires. */
+export const SECTOR_KEY = 'sector';
 const INDEX_TABLE = 'index';
 const OPERATIONS_MAX = 10_000; // each has a small index record that is read when the store opens
 
@@ -43,6 +45,11 @@ export class OperationRoom implements Room {
   handle(input: RoomInput, _context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { id, part, record, entry } = input.envelope.data as PartWrite;
+    if (part === SECTOR_KEY) {
+      out.put(PART_TABLE, SECTOR_KEY, record as Json);
+      out.audit({ kind: 'decision', body: entry as Json });
+      return;
+    }
     const { order, parts } = this.#index.get(id) ?? { order: ++this.#order, parts: [] };
     if (parts.includes(part)) return;
     const indexed = { order, parts: [...parts, part] };

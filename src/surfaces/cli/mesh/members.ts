@@ -49,7 +49,10 @@ export function changeMembers(
       [each.name, each.cluster, each.sector].includes(name) ||
       ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
     const meant = all.filter(isMeant);
-    if (name !== undefined && meant.length === 0 && !sectors.some((sector) => sector.name === name)) {
+    const absent = (how === 'heal' ? sectors : []).flatMap(
+      (sector) => sector.absent?.filter((each) => name === undefined || name === each || name === sector.name) ?? [],
+    );
+    if (name !== undefined && meant.length + absent.length === 0 && !sectors.some((sector) => sector.name === name)) {
       const names = all.map((each) => each.name);
       return usage(`the fleet ${fleet} has no member "${name}"${hint(name, names)}`, 'skein mesh members').problem;
     }
@@ -64,7 +67,7 @@ export function changeMembers(
       return 0;
     }
     const tripped = new Set(meant.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
-    const healed = dryRun ? quarantined : await mesh.heal(name === undefined ? undefined : [name]);
+    const healed = dryRun ? [...quarantined, ...absent] : await mesh.heal(name === undefined ? undefined : [name]);
     const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
     const some = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
     emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [
@@ -85,6 +88,8 @@ function healthLines({ mode, members, active, breaker, sectors, conflicts }: Mes
         ? []
         : [`${sector.name}: ${sector.reachable ? '' : 'unreachable, '}${plural(sector.lost, 'member')} lost`]),
       ...(sector.breaker === 'closed' ? sector.trippedClusters : [sector.name]).map((name) => `${name}: its breaker has tripped`),
+      ...(sector.storeError === undefined ? [] : [`${sector.name}: its quarantines are not stored: ${sector.storeError}`]),
+      ...(sector.absent ?? []).map((name) => `${sector.name}: ${name} is quarantined and not connected`),
     ]),
     ...conflicts.map(({ member, type, detail }) => `conflict of ${member}, ${type}: ${detail}`),
   ];

@@ -53,6 +53,32 @@ it('two failing sectors open the breaker of the mesh, until one is healed', () =
   expect(status()).toMatchObject({ breaker: 'closed', active: 500 });
 });
 
+it('a result waits until the breakers are stored, and a restarted node keeps them for their remaining time', () => {
+  const { world, members, status } = mesh({ a: 1, b: 100 });
+  const node = world.nodes.get('b');
+  node.input({ type: 'restore', record: null });
+  expect(world.act('a').counts.committed).toBe(101); // no write, which nothing would answer
+  set(members.b, { commit: 'throw' });
+  const id = world.ask('a');
+  const { record } = world.answer(({ type }) => type === 'store-sector');
+  world.run(10_000);
+  expect(world.records.get(id).result).toBeUndefined();
+  node.input({ type: 'sector-stored', error: 'disk full' });
+  expect(world.resultOf(id).counts.failed).toBe(100);
+  expect(status().sectors[1].storeError).toBe('disk full');
+  expect(world.answer(({ type }) => type === 'store-sector').record).toEqual(record);
+
+  node.isAlive = false;
+  world.startNode('b').input({ type: 'restore', record });
+  world.run(15_000);
+  expect(status().sectors[1]).toMatchObject({ members: 100, breaker: 'open', trippedClusters: { length: 4 } });
+  world.run(5_000);
+  expect(status().sectors[1].breaker).toBe('half-open');
+  set(members.b, { commit: undefined });
+  world.ask('a', { priority: 1 });
+  expect(world.answer(({ type }) => type === 'store-sector').record.breakers).toEqual([]);
+});
+
 it('a conflict quarantines its member at once, and opens no breaker', () => {
   const { world, members, status } = mesh({ a: 30, b: 10 });
   set(members.b, { prepare: 'throw', conflict: 'HASH_MISMATCH' });

@@ -7,6 +7,7 @@ import { CLUSTER, opens, SECTOR } from '../breakers.ts';
 import { SHAPE } from '../topology.ts';
 
 interface ClusterMember {
+  readonly name: string;
   readonly cluster: Cluster;
   readonly faults: number;
   readonly quarantine: object | null;
@@ -15,6 +16,8 @@ interface ClusterMember {
 /** A cluster or a sector. */
 export class FailureDomain {
   readonly name: string;
+  /** When a tripped breaker becomes half-open; null while it is closed. */
+  openUntil: number | null = null;
   readonly #rules: typeof CLUSTER;
   /** Made at the first fault. */
   #breaker: CircuitBreaker | null = null;
@@ -34,11 +37,23 @@ export class FailureDomain {
     if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
     // One good probe closes the breaker, so it must not hide a bad one of the same operation.
     const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
-    return opens(this.#breaker, succeeded, failed, Math.floor(now));
+    const at = Math.floor(now);
+    const hasOpened = opens(this.#breaker, succeeded, failed, at);
+    if (this.state(now) === 'closed') this.openUntil = null;
+    const refusal = this.state(now) === 'open' ? this.#breaker!.admit(at) : null;
+    if (refusal?.ok === false) this.openUntil = at + refusal.retryAfterMs;
+    return hasOpened;
+  }
+
+  restore(openUntil: number): void {
+    if (openUntil <= (this.openUntil ?? -Infinity)) return;
+    this.openUntil = openUntil;
+    this.#breaker = new CircuitBreaker({ ...this.#rules, probes: 1 });
+    this.#breaker.trip(openUntil - this.#rules.openMs);
   }
 
   reset(): void {
-    this.#breaker = null;
+    this.#breaker = this.openUntil = null;
   }
 }
 

@@ -12,6 +12,7 @@ import { Requests } from './requests.ts';
 import { Root } from './root.ts';
 import { isQuarantined, type Member, Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
+import { SectorStore } from './sector-store.ts';
 import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
 import { isFrame, isHostMessage } from './validate.ts';
 
@@ -33,13 +34,17 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   /** The size that the present root has been told, and when. */
   #census: { readonly members: number; readonly at: number } | undefined;
   #isRetired = false;
+  /** The answers to changes that are being stored. */
+  readonly #held: (() => void)[] = [];
   #effects: CoordinatorEffect[] = [];
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    const roster = new Roster(options.node);
     this.#sector = {
       node: options.node,
-      roster: new Roster(options.node),
+      roster,
+      store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
         up: () => {},
         down: (host, now) => {
@@ -76,6 +81,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'retire':
         this.#isRetired = true;
         return;
+      case 'restore':
+        return this.#sector.store.restore(input.record, now);
+      case 'sector-stored':
+        return this.#sector.store.stored(input.error, now);
       case 'act':
         return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
       case 'cancel':
@@ -83,7 +92,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return this.#local?.requests.cancel(input.id);
       case 'survey':
         if (this.hasRootLink()) return this.#remote?.requests.survey(input);
-        return this.#sector.emit(this.#survey(input, now));
+        return this.#survey(input, now, this.#sector.emit);
       default:
         return this.#local?.root.handle(input, now);
     }
@@ -93,6 +102,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const { hosts, emit } = this.#sector;
     hosts.expire(now);
     this.#sendCensus(now);
+    if (this.#sector.store.flush(now)) for (const answer of this.#held.splice(0)) answer();
     do {
       for (const [id, run] of this.#runs) {
         run.poll(now);
@@ -109,7 +119,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
 
   wakeAt(): number {
     const parts = [this.#remote?.uplink.link, this.#remote?.requests, this.#local?.uplink.link, this.#local?.root];
-    return earliest([this.#sector.hosts, ...this.#runs.values(), ...parts.filter((part) => part !== undefined)]);
+    return earliest([
+      this.#sector.hosts,
+      this.#sector.store,
+      ...this.#runs.values(),
+      ...parts.filter((part) => part !== undefined),
+    ]);
   }
 
   #sendCensus(now: number): void {
@@ -129,7 +144,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
-        for (const survey of requests.disconnect(now)) this.#sector.emit(this.#survey(survey, now));
+        // Never held for a write: the caller must get it while there is no root, to know that it has to ask again.
+        for (const survey of requests.disconnect(now))
+          if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
+          else this.#survey(survey, now, this.#sector.emit);
       },
       message: (message, now) => this.#hearRoot({ uplink, requests }, message, now),
     });
@@ -181,9 +199,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'release':
         return void this.#runs.delete(message.run);
       case 'survey': {
-        const { query, members: all, sectors } = this.#survey(message, now);
-        for (const members of chunks(all)) uplink.send({ type: 'members', query, members, isLast: false });
-        return uplink.send({ type: 'members', query, members: [], sectors, isLast: true });
+        const { link } = uplink; // a later link may use the same query for another survey
+        return this.#survey(message, now, ({ query, members: all, sectors }) => {
+          for (const members of chunks(all)) link.send({ type: 'members', query, members, isLast: false });
+          link.send({ type: 'members', query, members: [], sectors, isLast: true });
+        });
       }
       default:
         return requests.hear(message);
@@ -207,12 +227,24 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector.emit({ type: 'drop-host', host, reason });
   }
 
-  #survey({ query, selection, heal, quarantine = false, health = false }: SurveyRequest, now: number): SurveyAnswer {
-    const { roster } = this.#sector;
+  #survey(request: SurveyRequest, now: number, reply: (answer: SurveyAnswer) => void): void {
+    const { query, selection, heal, quarantine = false, health = false } = request;
+    const { roster, store } = this.#sector;
     const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
     const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
     const members = listed.map((member) => this.#describe(member, now));
-    return { type: 'members', query, members, sectors: health ? [roster.health(now)] : undefined };
+    if (!heal && !quarantine && !health) return reply({ type: 'members', query, members });
+    const sector = { ...roster.health(now), absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent() };
+    const answer = (): void =>
+      reply({
+        type: 'members',
+        query,
+        members,
+        sectors: [{ ...sector, ...(store.error !== undefined && { storeError: store.error }) }],
+      });
+    if (!heal && !quarantine) return answer();
+    store.touch();
+    this.#held.push(answer);
   }
 
   #describe(member: Member, now: number): MemberInfo {

@@ -2,7 +2,7 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
-import type { ActRequest, ActResult, MemberSpec, OperationRecords, SurveyAnswer, SurveyRequest } from './types.ts';
+import type { ActRequest, ActResult, MemberSpec, OperationRecords, SectorRecord, SurveyAnswer, SurveyRequest } from './types.ts';
 
 /**
  * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
@@ -107,6 +107,9 @@ export type CoordinatorInput =
   | { readonly type: 'root-changed' }
   /** The node is stopping on purpose, so its members are not to count as lost. */
   | { readonly type: 'retire' }
+  /** Optional, and before any frame: what the sector had stored. From then on it stores its changes. */
+  | { readonly type: 'restore'; readonly record: SectorRecord | null }
+  | { readonly type: 'sector-stored'; readonly error?: string }
   /**
    * Answered by one `result` or `failed`, also across a change of root; until then, another `act` with the id is ignored.
    * `local`: this sector only, without the root.
@@ -126,6 +129,8 @@ export type CoordinatorEffect =
   | { readonly type: 'result'; readonly result: ActResult }
   | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
   | SurveyAnswer
+  /** Replace the sector's record, and answer with one `sector-stored`. */
+  | { readonly type: 'store-sector'; readonly record: SectorRecord }
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
   | StoreEffect;

@@ -1,10 +1,11 @@
 /** The members of one sector: who they are, how long each takes to prepare, and which are quarantined. */
 import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
+import { CLUSTER } from '../breakers.ts';
 import { clampLog, quantileStep } from '../estimator.ts';
 import { type Cluster, Clusters } from './clusters.ts';
 import { LOST_MS } from './health.ts';
 import type { HostResult } from './messages.ts';
-import type { MemberConflict, MemberSelection, MemberSpec, SectorHealthReport } from './types.ts';
+import type { MemberSelection, MemberSpec, Quarantine, SectorHealthReport, SectorRecord } from './types.ts';
 
 const FAULTS_BEFORE_QUARANTINE = 3;
 /** The share of members that should be prepared within their lead. */
@@ -13,6 +14,7 @@ const TAU = 0.99;
 const NOISE_MS = 20;
 const PRIOR_RATIO = 1.3;
 const LEVEL_GAIN = 0.3;
+const LAST_FAULT = ', the last: ';
 const NO_LABELS = Object.freeze({});
 
 export interface Member {
@@ -26,11 +28,18 @@ export interface Member {
   /** Since its last commit. */
   faults: number;
   readonly cluster: Cluster;
-  quarantine: { readonly reason: string; readonly conflict?: MemberConflict } | null;
+  quarantine: Quarantine | null;
 }
 
 export function isQuarantined(member: Member): boolean {
   return member.quarantine !== null;
+}
+
+/** A member's own words may quote an end user's data, which an erasure would not find in the sector's record. */
+function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
+  if (conflict === undefined) return { reason: reason.split(LAST_FAULT)[0]! };
+  const detail = `see the result of the operation ${conflict.operation}`;
+  return { reason: `${conflict.type}: ${detail}`, conflict: { ...conflict, detail } };
 }
 
 /**
@@ -46,6 +55,10 @@ export class Roster {
   /** When each member vanished without leaving, oldest first. */
   readonly #lost = new Map<string, number>();
   readonly #members = new Map<string, Member>();
+  /** By name, whether or not the member is connected. */
+  readonly #quarantines = new Map<string, Quarantine>();
+  /** For each member that left a tripped cluster, that breaker's `openUntil`. */
+  readonly #tripped = new Map<string, number>();
   /** By `groupOf`, the tracked quantile of log(measured / usual), which the members of a group share. */
   readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
 
@@ -57,12 +70,36 @@ export class Roster {
     return this.#members.size;
   }
 
+  snapshot(now: number): SectorRecord {
+    this.#expireLost(now);
+    const { sector } = this.clusters;
+    const breakers = [...this.#tripped];
+    if (sector.openUntil !== null) breakers.push([sector.name, sector.openUntil]);
+    for (const { members, openUntil } of this.clusters.all())
+      if (openUntil !== null) for (const { name } of members) breakers.push([name, openUntil]);
+    return { quarantines: Array.from(this.#quarantines, ([name, one]) => [name, withoutMemberText(one)]), breakers };
+  }
+
+  /** Call it before any member joins. */
+  restore({ quarantines, breakers }: SectorRecord, now: number): void {
+    const { sector } = this.clusters;
+    for (const [name, quarantine] of quarantines) this.#quarantines.set(name, quarantine);
+    for (const [name, stored] of breakers) {
+      if (now >= stored + LOST_MS) continue;
+      const openUntil = Math.min(stored, Math.floor(now) + CLUSTER.openMsMax); // the clock may have been set back
+      if (name === sector.name) sector.restore(openUntil);
+      else this.#tripped.set(name, openUntil);
+    }
+  }
+
   /** False if the name is taken. */
   join(host: string, { name, actions, labels = NO_LABELS, prepareMs }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
     const cluster = this.clusters.vacancy(host);
-    const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine: null };
+    const [quarantine = null, openUntil] = [this.#quarantines.get(name), this.#tripped.get(name)];
+    if (this.#tripped.delete(name)) cluster.restore(openUntil!);
+    const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine };
     cluster.members.push(member);
     this.#members.set(name, member);
     this.#lost.delete(name);
@@ -73,6 +110,7 @@ export class Roster {
   leave(host: string, name: string): boolean {
     const member = this.#members.get(name);
     if (member?.host !== host) return false;
+    if (member.cluster.openUntil !== null) this.#tripped.set(name, member.cluster.openUntil);
     this.clusters.remove(host, member);
     return this.#members.delete(name);
   }
@@ -86,18 +124,39 @@ export class Roster {
   heal(selection: MemberSelection): Member[] {
     const selected = this.select(selection);
     const { sector } = this.clusters;
-    if (selection.members?.includes(sector.name) ?? true) this.#lost.clear();
-    if (selected.length === this.size) sector.reset();
+    const isWhole = selection.members?.includes(sector.name) ?? true;
+    if (isWhole) this.#lost.clear();
+    if (isWhole || (this.size > 0 && selected.length === this.size)) sector.reset();
     for (const { cluster } of selected) cluster.reset();
     const healed = selected.filter(isQuarantined);
     for (const member of healed) Object.assign(member, { faults: 0, quarantine: null });
+    for (const { name } of healed) this.#quarantines.delete(name);
     return healed;
+  }
+
+  /** Like `heal` for the members that are not connected, of which only the names are known. */
+  healAbsent({ members }: MemberSelection): string[] {
+    const named = new Set(members);
+    const isMeant = (name: string): boolean => members === undefined || named.has(this.clusters.sector.name) || named.has(name);
+    for (const name of this.#tripped.keys()) if (isMeant(name)) this.#tripped.delete(name);
+    return this.absent().filter((name) => isMeant(name) && this.#quarantines.delete(name));
+  }
+
+  /** The quarantined members that are not connected. */
+  absent(): string[] {
+    return [...this.#quarantines.keys()].filter((name) => !this.#members.has(name));
+  }
+
+  /** The member may have left since it was invited, and may have joined again. */
+  isolate(member: Member, quarantine: Quarantine): void {
+    this.#quarantines.set(member.name, quarantine);
+    member.quarantine = (this.#members.get(member.name) ?? member).quarantine = quarantine;
   }
 
   /** Returns the selected members that were not quarantined before. */
   quarantine(selection: MemberSelection): Member[] {
     const members = this.select(selection).filter((member) => !isQuarantined(member));
-    for (const member of members) member.quarantine = { reason: 'an operator quarantined it' };
+    for (const member of members) this.isolate(member, { reason: 'an operator quarantined it' });
     return members;
   }
 
@@ -149,12 +208,13 @@ export class Roster {
     else if (result.fault !== undefined) member.faults += 1;
     if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
       const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
-      member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
+      this.isolate(member, { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row${LAST_FAULT}${last}` });
     }
     return isQuarantined(member);
   }
 
   #expireLost(now: number): void {
+    for (const [name, openUntil] of this.#tripped) if (now >= openUntil + LOST_MS) this.#tripped.delete(name);
     for (const [name, at] of this.#lost) {
       if (now < at + LOST_MS) return;
       this.#lost.delete(name);

@@ -19,6 +19,7 @@ import {
 } from './messages.ts';
 import { countOutcomes, isException } from './result.ts';
 import { isQuarantined, type Member, type Roster } from './roster.ts';
+import type { SectorStore } from './sector-store.ts';
 import type { MemberResult } from './types.ts';
 
 /** How long a connected host may overrun its own time limits before its report is given up. */
@@ -31,6 +32,7 @@ export type RootLink = Uplink<SectorToRoot, RootToSector>;
 export interface Sector {
   readonly node: string;
   readonly roster: Roster;
+  readonly store: SectorStore;
   readonly hosts: Downlinks<SectorToHost>;
   readonly emit: (effect: CoordinatorEffect) => void;
 }
@@ -208,8 +210,11 @@ export class SectorRun {
     }
     this.#hasNewVotes = false;
     if (this.#reportTo.size === 0 || this.#incomplete().length > 0) return;
+    if (this.#calls.length > 0) this.#sector.store.touch();
     const names = this.#sector.roster.clusters.record(this.#calls.splice(0), now);
     if (names.length > 0) this.#sector.emit({ type: 'tripped', names });
+    // A caller that has the result can rely on the quarantines that it caused.
+    if (!this.#sector.store.flush(now)) return;
     for (const [link, decision] of this.#reportTo) this.#report(link, decision);
     this.#reportTo.clear();
   }
@@ -234,10 +239,12 @@ export class SectorRun {
     if (type !== undefined) {
       const sector = roster.clusters.sector.name;
       const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: priorityOf(type, 1) };
-      member.quarantine = { reason: `${type}: ${detail}`, conflict };
+      roster.isolate(member, { reason: `${type}: ${detail}`, conflict });
     } else if (fault !== undefined || result.prepareMs !== undefined)
       this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });
-    if (isNewlyQuarantined || type !== undefined) emit({ type: 'quarantined', name, reason: member.quarantine!.reason });
+    if (!isNewlyQuarantined && type === undefined) return;
+    this.#sector.store.touch();
+    emit({ type: 'quarantined', name, reason: member.quarantine!.reason });
   }
 
   #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {

@@ -100,6 +100,21 @@ export interface SectorHealthReport {
   readonly breaker: 'closed' | 'open' | 'half-open';
   /** The clusters whose breaker is open or half-open. */
   readonly trippedClusters: readonly string[];
+  /** The quarantined members that are not connected. They are quarantined when they join again, unless they are healed. */
+  readonly absent?: readonly string[];
+  /** Why its quarantines and breakers are not stored yet. They are in force, and the write is retried. */
+  readonly storeError?: string;
+}
+
+export interface Quarantine {
+  readonly reason: string;
+  readonly conflict?: MemberConflict;
+}
+
+/** What a sector keeps across restarts. Cluster names do not last, so a tripped cluster is stored as the names of its members. */
+export interface SectorRecord {
+  readonly quarantines: readonly (readonly [member: string, quarantine: Quarantine])[];
+  readonly breakers: readonly (readonly [memberOrSector: string, openUntil: number])[];
 }
 
 export type SectorCounts = Pick<SectorHealthReport, 'members' | 'active' | 'breaker'>;
@@ -135,6 +150,7 @@ export interface SurveyAnswer {
   readonly type: 'members';
   readonly query: number;
   readonly members: readonly MemberInfo[];
+  /** After a change, `absent` lists only the members that it healed. */
   readonly sectors?: readonly SectorHealthReport[] | undefined;
 }
 

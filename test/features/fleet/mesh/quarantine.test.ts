@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { agent, fleet } from '../../../../src/index.ts';
+import { opened } from '../running-fleets.ts';
+import { command, joined, PATIENT, Switch } from './meshes.ts';
+
+const quarantined = async ({ mesh }) => (await mesh.members()).flatMap(({ name, state }) => (state === 'up' ? [] : name));
+
+test('quarantines and breakers outlast reconnections and restarts, until they are healed', async ({ annotate }) => {
+  await annotate('opens the fleet three times');
+  const prepare = (_, ctx) => (ctx.member === 'gateway.1' ? ctx.conflict('already at 9') : Promise.reject(new Error('down')));
+  const handlers = { prepare, commit() {} };
+  const definition = fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 12 }, handlers)] });
+  let app = await opened(definition, { onEvent() {} });
+  const restart = async () => (await app.close(), (app = await opened(definition, { home: app.home })));
+  const join = () => joined(app, { members: ['backup', 'cache'], actions: [Switch], ...handlers });
+  await app.mesh.act(Switch, { version: 1 }, { quorum: 0.01 });
+  let process = await join();
+  await app.mesh.quarantine(['backup', 'cache']);
+  await process.leave();
+  await expect.poll(() => quarantined(app), PATIENT).toEqual(['gateway.1']);
+  process = await join();
+  expect(await quarantined(app)).toEqual(['backup', 'cache', 'gateway.1']);
+  const { conflicts } = await app.mesh.status();
+  await process.leave();
+
+  await restart();
+  expect(await app.mesh.status()).toMatchObject({
+    conflicts: [{ ...conflicts[0], detail: `see the result of the operation ${conflicts[0].operation}` }],
+    sectors: [{ quarantined: 1, absent: ['backup', 'cache'], trippedClusters: ['cluster/local/1'] }],
+  });
+  expect(JSON.parse((await command(app.home, 'heal', 'cache')).out).healed).toEqual(['cache']);
+  expect(await app.mesh.heal(['gateway'])).toEqual(['gateway.1']);
+
+  await restart();
+  await join();
+  expect(await quarantined(app)).toEqual(['backup']);
+  expect(await app.mesh.status()).toMatchObject({ conflicts: [], sectors: [{ absent: [], trippedClusters: [] }] });
+  expect((await command(app.home, 'verify')).code).toBe(0);
+}, 120_000);
