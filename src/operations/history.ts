@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { InvalidOptionError, SkeinError } from '../core/kernel/index.ts';
 import type { MessageHistory } from '../features/fleet/index.ts';
 import type { MessageProof } from '../features/fleet/inspect/proof.ts';
+import { storedName } from '../platform/host-address.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { Deployment, StoredFleet } from './deployment.ts';
 import { type Deployments, withDeployment } from './deployments.ts';
-import type { ClusterLedgers, FleetLedgers, LedgerSource, PrunedHost } from './ledger/index.ts';
+import type { ClusterLedgers, FleetLedgers, LedgerSource, Period, PrunedHost } from './ledger/index.ts';
 import type { Target } from './targets.ts';
 import type { PruneRequest } from './types.ts';
 
@@ -95,8 +96,18 @@ export async function readTimeline(
   throw new SkeinError('not-found', [what, ...source.unread].join('; '));
 }
 
-/** Without `fleet`, exactly one must have the message. */
-export async function proveHistory(deployment: Deployment, fleet: string | null, id: string): Promise<MessageProof> {
+/** Without `fleet`, exactly one must have the message. `id` may also be the ledger of a shard, to which `period` applies. */
+export async function proveHistory(
+  deployment: Deployment,
+  fleet: string | null,
+  id: string,
+  period: Period = { since: -Infinity, until: Infinity },
+): Promise<MessageProof> {
+  const { proveShard } = await import('../features/fleet/inspect/proof-shard.ts');
+  const sent = deployment.home === null ? null : await proveShard(deployment.home, storedName(id), period);
+  if (sent !== null) return sent;
+  if (Object.values(period).some(Number.isFinite))
+    throw new SkeinError('not-found', `"${id}" is not the ledger of a shard that sent a message in this period`);
   const { proveMessage } = await import('../features/fleet/inspect/proof.ts');
   const names = fleet === null ? (await deployment.flows()).flows.map(({ name }) => name) : [fleet];
   const proofs = await Promise.all(

@@ -66,6 +66,8 @@ export type GatherOutcome<R = unknown> = GatherAnswer<R> | GatherFailure;
 
 /** How a gather ended. Each invited member is in exactly one of `answers`, `failures` and `unanswered`. */
 export interface GatherResult<R = unknown> {
+  /** Names the gather in the ledger and for `skein proof`. */
+  readonly id: string;
   /** Whether the quorum was reached in time. */
   readonly reached: boolean;
   /** `impossible`: too many members failed or disagreed, or too few were invited. `stopped`: the caller left the iteration. */

@@ -63,6 +63,8 @@ export interface HostOptions {
   readonly backend?: HostBackend;
   /** @internal Commits on one thread together with the other hosts that ask for it. */
   readonly sharedThread?: true;
+  /** @internal The ledger covers the durable messages to other hosts, for `skein proof`. */
+  readonly digestsSent?: true;
   /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
   readonly halts?: HaltRegister;
   /** Halt scopes that stop this host, in addition to `global`, `host/<realm>/<name>` and `host/<id>`. */
@@ -165,6 +167,7 @@ const RULES: OptionRules<HostOptions> = {
   backend: is.object,
   overlay: is.object,
   sharedThread: is.oneOf(true),
+  digestsSent: is.oneOf(true),
   screen: is.function,
   halts: is.object,
   scopes: is.listOf(is.string),

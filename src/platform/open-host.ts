@@ -191,6 +191,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         ...(journaling ?? { erases: true }),
         ...witness,
         ...(plan.sharedThread === true ? { sharedThread: true } : {}),
+        ...(plan.digestsSent === true ? { digestsSent: true } : {}),
       });
     const keyHolder = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
     // With the key of this home as its authority, or a halt by rule could not be written before a person wrote one.

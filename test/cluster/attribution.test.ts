@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
+import { memberProofTest } from '../features/fleet/mesh/member-proofs.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
@@ -20,6 +21,8 @@ const seller = agent('seller', { offers: [Quote] }, ({ item }) => `price of ${it
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180_000 }, () => {
   const servers = useCluster();
+
+  memberProofTest(async () => clusterPlace(await servers.create({ partitions: 1, leaseMs: 10_000 })), ['a', 'b']);
 
   it('attributes calls and replies between nodes to their agents, but not by the word of a receiver', async () => {
     const cluster = await servers.create({ partitions: 2 });

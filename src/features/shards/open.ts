@@ -59,6 +59,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     ...(nats === undefined ? {} : { nats }),
     scopes: haltScopes,
     sharedThread: true,
+    digestsSent: true,
     ...(options.retention === undefined ? {} : { retention: options.retention }),
     waitsForSpace: true,
     rooms: [() => new FleetRoom(room)],

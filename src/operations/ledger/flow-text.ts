@@ -20,6 +20,7 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
   if (typeof body['members_of'] === 'string')
     return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
+  if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
   if (typeof body['gather'] === 'string')
     return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
   if (typeof message !== 'string') return null;

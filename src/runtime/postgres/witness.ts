@@ -4,7 +4,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Checkpoint } from '../../core/protocol/index.ts';
+import type { Checkpoint, NoteSigner } from '../../core/protocol/index.ts';
 import { parseNote } from '../../core/protocol/checkpoint.ts';
 import { signerBeside } from '../embedded/store/host-key.ts';
 import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
@@ -16,6 +16,13 @@ import { continuation, openCheckpoint, originOf, recordedKeys, signHead } from '
 /** The witness file of a node. The key that signs checkpoints lies in `signer/` beside it. */
 export function nodeWitnessPath(home: string, fleet: string): string {
   return join(home, 'cluster', fleet, 'witness', 'seen.db');
+}
+
+/** The node's key, which signs under `name`. `path` is its witness file. */
+export function nodeSigner(path: string, name: string): NoteSigner {
+  const key = join(dirname(path), 'signer', 'host.key');
+  mkdirSync(dirname(key), { recursive: true });
+  return signerBeside(key, name);
 }
 
 /** One pass over the ledgers that the node reaches. Returns what is wrong with them. */
@@ -62,9 +69,7 @@ async function witnessLedger(
     newest = { note: head.note, checkpoint: opened.checkpoint };
   }
   if (maySign && head.length > Math.max(newest?.checkpoint.size ?? 0, known?.size ?? 0)) {
-    const key = join(dirname(path), 'signer', 'host.key');
-    mkdirSync(dirname(key), { recursive: true });
-    newest = { note: await signHead(database, head, signerBeside(key, end.origin)), checkpoint: end };
+    newest = { note: await signHead(database, head, nodeSigner(path, end.origin)), checkpoint: end };
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
   const proof = known === null ? [] : await continuation(database, head, known, newest.checkpoint);

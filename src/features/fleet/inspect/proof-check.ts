@@ -4,13 +4,15 @@ import { equalBytes, type Json, messageOf } from '../../../core/kernel/index.ts'
 import { noteKey, type NoteKey, openNote } from '../../../core/protocol/checkpoint.ts';
 import { decodeLedgerHeader, type LedgerHeader, ledgerLeafOfHash } from '../../../core/protocol/ledger.ts';
 import { checkInclusion } from '../../../core/structures/merkle.ts';
+import { hostId } from '../../../platform/host-address.ts';
 import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../../../runtime/embedded/store/host-key.ts';
 import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts';
 import { digestOfLeaves, leafOf } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { type SectorReport, signedBytes, type SignedReport } from '../mesh/sector-report.ts';
 import { MESSAGE_PROOF, type MessageProof } from './proof.ts';
-import { type SentMessage, sentMessages, type SignedRecord } from './proof-senders.ts';
+import { reportedMessages, type SentMessage, sentMessages, type SignedRecord } from './proof-senders.ts';
 
 export interface ProvedFact {
   readonly time: number;
@@ -26,6 +28,8 @@ export type ProofVerdict =
       readonly signedBy: readonly string[];
       readonly facts: readonly ProvedFact[];
       readonly sent: readonly SentMessage[];
+      /** The sectors' reports that were ignored, because their keys are not trusted. */
+      readonly untrustedReports: number;
     }
   | { readonly sound: false; readonly finding: string };
 
@@ -45,19 +49,48 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       ...proof.commits.flatMap(({ entry, parts }) => {
         const opened = open(entry);
         const found = factsOfCommit(opened, parts, proof.blobs);
-        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer };
+        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer, shard: shardOf(proof, opened.signer) };
         for (const { kind, ...fact } of found) records.push({ ...by, ...fact, table: kind });
         return found;
       }),
       ...proof.entries.map(open).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
     ];
-    must(facts.length > 0, 'it proves nothing');
+    const reports = (proof.reports ?? []).map((report) => openReport(report, keys));
+    const reported = reports.flatMap((messages) => messages ?? []);
+    const untrustedReports = reports.filter((messages) => messages === null).length;
+    for (const { signedBy } of reported) signers.add(signedBy);
+    must(facts.length + reported.length > 0, untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing');
     for (const [name, content] of Object.entries(proof.blobs))
       must(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
-    return { sound: true, signedBy: [...signers], facts: facts.toSorted((a, b) => a.time - b.time), sent: sentMessages(records) };
+    return {
+      sound: true,
+      signedBy: [...signers],
+      facts: facts.toSorted((a, b) => a.time - b.time),
+      sent: [...sentMessages(records), ...reported],
+      untrustedReports,
+    };
   } catch (error) {
     return { sound: false, finding: error instanceof Unsound ? error.message : `it is malformed: ${messageOf(error)}` };
   }
+}
+
+/** A key is named after its ledger, and a shard's ledger after a hash of the shard's name. */
+function shardOf({ shard }: MessageProof, signer: string): string | null {
+  if (shard === undefined) return null;
+  const [, realm = '', host] = signer.split(/[/+]/);
+  must(hostId(decodeURIComponent(realm), shard) === host, `it is not signed by the shard ${shard}`);
+  return shard;
+}
+
+/** Null if its key is not trusted. A node has one key, under the name of each ledger that it has signed. */
+function openReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
+  const [claimed] = readKeys(key);
+  const isSigned =
+    claimed !== undefined && verifySignature(claimed.publicKey, signedBytes(text), Buffer.from(signature, 'base64'));
+  must(isSigned, "a sector's report was changed");
+  const same = keys.filter(({ publicKey, witness }) => witness !== true && equalBytes(publicKey, claimed.publicKey));
+  const trusted = same.find(({ name }) => name === claimed.name) ?? same[0];
+  return trusted === undefined ? null : reportedMessages(JSON.parse(text) as SectorReport, noteKey(trusted, sha256));
 }
 
 interface OpenedEntry {

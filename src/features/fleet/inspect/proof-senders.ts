@@ -3,12 +3,16 @@
  * could write any name into its copy. Pure.
  */
 import type { Json } from '../../../core/kernel/index.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import { answerHash, type SectorReport } from '../mesh/sector-report.ts';
 
-/** A record of the flow actor in a verified commit. */
+/** A record in a verified commit. */
 export interface SignedRecord {
   /** The id of the host whose ledger has it. */
   readonly host: string;
   readonly signer: string;
+  /** The name of the shard that this host is, if any. */
+  readonly shard: string | null;
   readonly time: number;
   readonly table: string;
   readonly key: string | null;
@@ -18,8 +22,8 @@ export interface SignedRecord {
 export interface SentMessage {
   readonly time: number;
   readonly agent: string;
-  /** `reply`: the result of the message `id`, returned to another partition. */
-  readonly kind: 'message' | 'reply';
+  /** `reply`: the result of the message `id`, returned to another partition. `outcome` and `answer`: of a member, in the operation `id`. */
+  readonly kind: 'message' | 'reply' | SectorReport['kind'];
   readonly id: string;
   /** The contract; null for a reply. */
   readonly type: string | null;
@@ -28,6 +32,8 @@ export interface SentMessage {
   readonly signedBy: string;
   /** The other partitions that it was sent to. */
   readonly toPartitions: readonly number[];
+  /** The address to which a shard sent it. */
+  readonly to?: string;
 }
 
 /** A transfer writes `.` for the address of its own host. */
@@ -42,7 +48,22 @@ export function sentMessages(records: readonly SignedRecord[]): SentMessage[] {
   }));
 }
 
-function copyIn({ host, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
+export function reportedMessages({ time, kind, id, type, salt, members }: SectorReport, signedBy: string): SentMessage[] {
+  return Object.entries(members).flatMap(([value, names]) => {
+    const data = kind === 'answer' ? { salt, sha256: value } : value;
+    return names.map((agent) => ({ time, agent, kind, id, type, data, signedBy, toPartitions: [] }));
+  });
+}
+
+export function isAnswer({ kind, data }: SentMessage, answer: Json): boolean {
+  return kind === 'answer' && answerHash(fieldsOf(data)['salt'] as string, answer) === fieldsOf(data)['sha256'];
+}
+
+function copyIn({ host, shard, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
+  if (table === 'peer-outbox' && shard !== null && value !== null) {
+    const { id, type, data, audience: to } = fieldsOf(value)['envelope'] as unknown as Envelope;
+    return { time, agent: shard, kind: 'message', id, type, data: data as Json, signedBy, toPartitions: [], to };
+  }
   if (!['payload', 'output', 'outbound'].includes(table)) return null;
   const toPartitions = table === 'outbound' ? [Number.parseInt(key!, 10)] : [];
   const record = fieldsOf(value);

@@ -1,7 +1,7 @@
 /** Exports the history of one input with what connects it to signed checkpoints. docs/reference/ledger.md describes the format. */
 /* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { MentionsPage } from '../../../core/ports/history.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
@@ -10,6 +10,7 @@ import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts'
 import { type Content, digestId, partsOf } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { reportKey, type SignedReport } from '../mesh/sector-report.ts';
 import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
 import { Facts } from './facts.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
@@ -26,13 +27,21 @@ export interface MessageProof {
   readonly entries: EntryProof[];
   /** Each part is a salt and a text, or only its hash if it is about another message. */
   readonly commits: { readonly entry: EntryProof; readonly parts: readonly (string | readonly [salt: string, text: string])[] }[];
+  /** What members of the mesh answered or did. */
+  readonly reports: SignedReport[];
+  /** The name of the shard whose commits these are. Its ledger's origin confirms it. */
+  readonly shard?: string;
   /** Large payloads by their SHA-256, in base 64. */
   readonly blobs: Record<string, string>;
   /** What belongs to the history and cannot be proved. */
   readonly missing: string[];
 }
 
-/** Null if nothing is recorded under `subject`, which is a message id, a chosen id or an idempotency key. */
+export function emptyProof(): MessageProof {
+  return { schema: MESSAGE_PROOF, keys: [], entries: [], commits: [], reports: [], blobs: {}, missing: [] };
+}
+
+/** Null if nothing is recorded under `subject`: a message id, a chosen id, an idempotency key, or the id of an action or gather. */
 export async function proveMessage(
   source: FleetSource,
   { agents }: StoredOutline,
@@ -43,19 +52,15 @@ export async function proveMessage(
     subject,
     agents.map(({ name }) => name),
   );
-  const proof: MessageProof = {
-    schema: MESSAGE_PROOF,
-    keys: [],
-    entries: [],
-    commits: [],
-    blobs: {},
-    missing: [...source.unread],
-  };
+  const proof: MessageProof = { ...emptyProof(), missing: [...source.unread] };
   if (!facts.isComplete) proof.missing.push('the history is too large for one proof');
   const ids = new Set([...facts.ids, ...facts.envelopes.keys()]);
   for (const partition of source.partitions) await addPartition(proof, partition, ids, facts);
-  if (proof.commits.length + proof.entries.length === 0) return null;
-  if (facts.messages.size + facts.envelopes.size === 0) proof.missing.push('its inputs and results were erased or pruned');
+  const isMessage = proof.commits.length + proof.entries.length > 0;
+  const hasReports = await addReports(proof, source, new Set([reportKey(subject), ...ids]));
+  if (!isMessage && !hasReports) return null;
+  if (isMessage && facts.messages.size + facts.envelopes.size === 0)
+    proof.missing.push('its inputs and results were erased or pruned');
   return { ...proof, keys: [...new Set(proof.keys)], missing: [...new Set(proof.missing)] };
 }
 
@@ -68,11 +73,45 @@ async function addPartition(
   const found = await mentionsOf(partition, [...ids, ...facts.correlations]);
   const rows = new Map<string, JournalRow>();
   for (const row of found.inputs.map(journalRowOf)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
-  const idOf = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
-  const { entries: digests } = await mentionsOf(partition, [...rows.values()].map(idOf));
-  const indexes = new Map(digests.map(({ header, index }) => [decodeLedgerHeader(header)?.id, index]));
   const isShown = (content: Content): boolean => !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
-  for (const row of rows.values()) {
+  await addCommits(proof, partition, [...rows.values()], isShown);
+  for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
+    if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
+      proof.entries.push(await signedProof(partition, index));
+}
+
+/** Adds the sectors' reports on the operations with these keys, and on those that these messages started. False if there are none. */
+async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
+  let isFound = false;
+  for (const partition of partitions)
+    for (const { body } of (await mentionsOf(partition, [...keys])).entries) {
+      const entry = JSON.parse(body === null ? '{}' : Buffer.from(body).toString()) as Record<string, string>;
+      const { sector_report: key, caller, node, digest, bytes } = entry;
+      if (key === undefined || !(keys.has(key) || keys.has(caller!))) continue;
+      isFound = true;
+      const blob = { sha256: Buffer.from(digest!, 'base64').toString('hex'), bytes: Number(bytes) };
+      // A partition of a region has another database than the report.
+      const read = await partitions
+        .reduce((last, { blobs }) => last.catch(() => blobs.get(blob)), partition.blobs.get(blob))
+        .catch(messageOf);
+      if (typeof read === 'string')
+        proof.missing.push(`a report of sector/${node ?? 'local'} was erased or is unreadable: ${read}`);
+      else proof.reports.push(JSON.parse(read.toString()) as SignedReport);
+    }
+  for (const { key } of proof.reports) proof.keys.push(key);
+  return isFound;
+}
+
+export async function addCommits(
+  proof: MessageProof,
+  partition: PartitionReader,
+  rows: readonly JournalRow[],
+  isShown: (content: Content) => boolean,
+): Promise<void> {
+  const idOf = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
+  const { entries: digests } = await mentionsOf(partition, rows.map(idOf));
+  const indexes = new Map(digests.map(({ header, index }) => [decodeLedgerHeader(header)?.id, index]));
+  for (const row of rows) {
     const index = indexes.get(idOf(row));
     if (index === undefined) {
       proof.missing.push('some commits have no digest, because an earlier release wrote them or they were pruned');
@@ -87,10 +126,7 @@ async function addPartition(
       for (const blob of 'write' in content! ? blobsOfRecord(content.write.value!) : [])
         proof.blobs[blob.sha256] ??= (await partition.blobs.get(blob)).toString('base64');
   }
-  for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
-    if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
-      proof.entries.push(await signedProof(partition, index));
-  if (rows.size > 0) proof.keys.push(...(await partition.keys()));
+  if (rows.length > 0) proof.keys.push(...(await partition.keys()));
 }
 
 /** An agent's state may hold the data of others. */

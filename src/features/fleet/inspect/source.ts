@@ -65,11 +65,16 @@ export interface StoredOutline {
 /** Null if there is no such store. Each read waits for the next turn of the event loop, which a fleet may share. */
 export function embeddedSource(home: string, name: string): FleetSource | null {
   const directory = partitionDirectory(home, name, 0);
+  return existsSync(join(directory, 'store.db'))
+    ? { partitions: [embeddedPartition(directory, 'flow', name)], unread: [] }
+    : null;
+}
+
+export function embeddedPartition(directory: string, realm: string, name: string): PartitionReader {
   const path = join(directory, 'store.db');
-  if (!existsSync(path)) return null;
-  const partition: PartitionReader = {
-    ledger: `host/flow/${name}`,
-    host: `flow/${basename(directory)}`,
+  return {
+    ledger: `host/${realm}/${name}`,
+    host: `${realm}/${basename(directory)}`,
     history: new SqliteHistory(path, { withWrites: true }),
     blobs: fileBlobs(join(directory, 'blobs')),
     records: (query) =>
@@ -82,7 +87,6 @@ export function embeddedSource(home: string, name: string): FleetSource | null {
     keys: async () => keyFile(path).split('\n').filter(Boolean),
     openSearch: () => searchFile(path),
   };
-  return { partitions: [partition], unread: [] };
 }
 
 export async function clusterSource(link: ClusterClient): Promise<FleetSource> {

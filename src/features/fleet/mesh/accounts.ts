@@ -11,19 +11,22 @@ import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { AgentCalls } from './gather-agents.ts';
 import { Cleanups } from './gather-client.ts';
+import { type MemberReplies, type ReportPlace, storeReport } from './sector-report.ts';
 import type { ActResult } from './types.ts';
 
 export class MeshAccounts {
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
   readonly #warn: (detail: string) => void;
+  readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
   /** By operation: the reports of this turn of the event loop, which share a commit. */
   readonly #unwritten = new Map<string, { tokens: number; usd: number }>();
   /** The actions that have an open span. A client repeats its request while it waits. */
   readonly #traced = new Set<string>();
 
-  constructor(fleet: FleetDefinition, flow: Promise<AgentCalls>, warn: (detail: string) => void) {
+  constructor(fleet: FleetDefinition, flow: Promise<AgentCalls>, warn: (detail: string) => void, place: ReportPlace) {
+    this.#place = place;
     this.#fleet = fleet;
     this.#flow = flow;
     this.#warn = warn;
@@ -114,19 +117,46 @@ export class MeshAccounts {
     return targets.map((target) => ({ ...target, call: (signal) => call(target, signal) }));
   }
 
+  /** Signs what this node's members have replied in an operation that has ended. */
+  attest(replied: MemberReplies): void {
+    if (replied.replies.length === 0) return;
+    this.#writes.add(
+      storeReport(this.#fleet.name, this.#place, replied).then(
+        ({ entry, blob }) => this.#write(replied.id, entry, undefined, blob),
+        (error: unknown) => this.#warn(`the members' replies in ${replied.id} were not signed: ${messageOf(error)}`),
+      ),
+    );
+  }
+
+  /** Attests the answers of these members when the gather ends. */
+  attestGather({ id, type }: GatherRequest, targets: readonly GatherTarget[], ended: AbortSignal): GatherTarget[] {
+    const replies: [string, Json][] = [];
+    ended.addEventListener('abort', () => this.attest({ id, type, kind: 'answer', replies }));
+    return targets.map((target) => ({
+      ...target,
+      async call(signal) {
+        const answer = await target.call(signal);
+        replies.push([target.name, answer as Json]);
+        return answer;
+      },
+    }));
+  }
+
   #span(kind: string, id: string, type: string, parent: TraceContext = {}): Span | null {
     const span = startSpan(`${kind} ${type}`, 'internal', parent);
     span?.set({ 'skein.fleet': this.#fleet.name, 'skein.mesh.operation': id });
     return span;
   }
 
-  async #write(id: string, entry: Json, spend?: Required<Spend>): Promise<void> {
+  async #write(id: string, entry: Json, spend?: Required<Spend>, blob?: Json): Promise<void> {
     const caller = operationCaller(id);
     const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)
       ? `${caller!.agent}/${caller!.message}`
       : `${MESH_AGENT}/`;
     try {
-      await (await this.#flow).charge({ key, entry, ...(spend && { spend }) }, randomUUID(), caller?.partition);
+      await (
+        await this.#flow
+      ).charge({ key, entry, ...(spend && { spend }), ...(blob !== undefined && { blob }) }, randomUUID(), caller?.partition);
     } catch (error) {
       this.#warn(`${JSON.stringify(entry)} was not recorded: ${messageOf(error)}`);
     }

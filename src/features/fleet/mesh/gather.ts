@@ -25,7 +25,7 @@ export interface FleetGathersOptions {
   /** The members that have joined through this process. */
   readonly joined: Answerers;
   readonly accounts: () => Promise<MeshAccounts>;
-  readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
+  readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
 }
 
 export class FleetGathers {
@@ -118,7 +118,7 @@ export class FleetGathers {
       joined.list(type, {}),
       isLocal ? [] : this.#otherNodes(request, ended),
     ]);
-    const here = members
+    const callable = members
       .filter(({ state }) => state === 'up')
       .map((member): GatherTarget => ({
         name: member.name,
@@ -128,6 +128,7 @@ export class FleetGathers {
         call: async (signal) =>
           acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
       }));
+    const here = accounts.attestGather(request, callable, ended);
     if (isLocal) return here;
     const own = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
     return accounts.observeGather(request, [...own, ...here, ...elsewhere], ended);

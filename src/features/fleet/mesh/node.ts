@@ -26,6 +26,7 @@ import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from '.
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
+import type { MemberReplies } from './sector-report.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
 const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
@@ -37,6 +38,7 @@ export interface MeshNodeOptions {
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
+  readonly attest?: (replied: MemberReplies) => void;
 }
 
 type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
@@ -255,6 +257,8 @@ export class MeshNode implements Sector {
         return void this.#surveys.delete(effect.query);
       case 'quarantined':
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
+      case 'concluded':
+        return this.#options.attest?.({ id: effect.id, type: effect.action, kind: 'outcome', replies: effect.outcomes });
       case 'tripped':
         return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
       case 'store-sector':

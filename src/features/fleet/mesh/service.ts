@@ -166,7 +166,7 @@ export class MeshService implements HandlerMesh {
   #openAccounts(): Promise<MeshAccounts> {
     const { definition, calls } = this.#options;
     return (this.#accounts ??= import('./accounts.ts').then(
-      ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn),
+      ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn, this.#options),
     ));
   }
 
@@ -191,7 +191,8 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    const node = new (await import('./node.ts')).MeshNode(this.#options, this.#warn, (id, spend) => accounts.spend(id, spend));
+    const options = { ...this.#options, attest: accounts.attest.bind(accounts) };
+    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, (id, spend) => accounts.spend(id, spend));
     try {
       await node.start();
       return node;

@@ -7,7 +7,7 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, TableName } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { Content } from '../../../runtime/embedded/store/journal-parts.ts';
-import { FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
+import { ChargeIntent, FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
 
 export const FEW_IDS = 16;
 const RESULT_AGE_DIGITS = 15;
@@ -88,6 +88,7 @@ export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] =
 }
 
 function idsOfEnvelope({ id, type, data }: Envelope): string[] {
+  if (type === ChargeIntent.type) return [id, ...textsIn((data as { entry: Fields }).entry, 'caller')];
   return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...textsIn(data as Fields, 'id', 'message')] : [id];
 }
 

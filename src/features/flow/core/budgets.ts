@@ -33,6 +33,8 @@ export interface Charge {
   readonly key: string;
   readonly spend?: Required<Spend>;
   readonly entry: unknown;
+  /** Names a blob, which is then kept for as long as the journal has this input. */
+  readonly blob?: unknown;
 }
 
 export const ChargeIntent: Contract<Charge> = defineContract(
@@ -41,6 +43,7 @@ export const ChargeIntent: Contract<Charge> = defineContract(
     key: Type.String(),
     spend: Type.Optional(Type.Object({ tokens: Type.Number(), usd: Type.Number() })),
     entry: Type.Unknown(),
+    blob: Type.Optional(Type.Unknown()),
   }),
 );
 

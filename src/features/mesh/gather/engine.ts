@@ -45,6 +45,7 @@ class GatherRun<R> {
   #changed: PromiseWithResolvers<void> | null = null;
   #targets: readonly GatherTarget[] = [];
   #tally: Tally | null = null;
+  #id = '';
   #needed = 0;
   #startedAt = 0;
   #deadline = 0;
@@ -78,6 +79,7 @@ class GatherRun<R> {
   async #start(): Promise<void> {
     checkGatherOptions(this.#options);
     const request = this.#plan.request();
+    this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
     for (const signal of [own, this.#plan.closed]) {
@@ -172,6 +174,7 @@ class GatherRun<R> {
     if (this.#ended.signal.aborted) return;
     const reached = reason === 'quorum';
     this.#settle.resolve({
+      id: this.#id,
       reached,
       reason,
       invited: this.#targets.length,

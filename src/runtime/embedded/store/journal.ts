@@ -39,6 +39,11 @@ interface Opening {
 /** The realm of fleets and flows. Their ledgers cover their journals, while a run's covers its records in a way of its own. */
 export const DIGESTED_REALM = 'flow';
 
+/** Whether the write puts a message for another host into the outbox. */
+export function isOutgoing({ table, value }: RecordWrite): boolean {
+  return table === 'peer-outbox' && value !== null;
+}
+
 /** Inputs that were handled and whose commit has not been handed in. */
 export class PendingInputs {
   #full: Inputs['inputs'][number][] = [];

@@ -29,7 +29,7 @@ import { ownIdentity } from '../process-identity.ts';
 import { type CommitThread, startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
-import { DIGESTED_REALM, PendingInputs } from './journal.ts';
+import { DIGESTED_REALM, isOutgoing, PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
 const GROUP_COMMITS_MAX = 512; // with the bytes: what one fsync carries without making the first commit wait long
@@ -54,6 +54,8 @@ export interface SqliteStoreOptions {
   readonly witness?: WitnessPlace;
   /** Commits on one thread together with the other stores that ask for it: for many small stores, as a thread costs some 15 MB. */
   readonly sharedThread?: true;
+  /** The ledger gets the digest of each commit that sends a message to another host. */
+  readonly digestsSent?: true;
 }
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
@@ -196,8 +198,10 @@ export class SqliteStore implements Store, Ledger, Journal {
       this.#waiting.push(group);
     }
     const before = group.packet.length;
+    const isDigested =
+      this.#options.realm === DIGESTED_REALM || (this.#options.digestsSent === true && commit.writes.some(isOutgoing));
     if (this.#options.journal === undefined) group.packet.add(commit);
-    else if (this.#options.realm !== DIGESTED_REALM) group.packet.add(commit, this.#inputs.take(commit.writes));
+    else if (!isDigested) group.packet.add(commit, this.#inputs.take(commit.writes));
     else {
       const { texts, digest } = this.#inputs.takeDigested(commit, this.#options.host, this.#incarnation);
       group.packet.add({ ...commit, entries: [...commit.entries, digest] }, texts);

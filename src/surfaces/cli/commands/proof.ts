@@ -1,14 +1,18 @@
 /** `skein proof`: exports the history of one message for an auditor, or checks such an export. */
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { copyJson, type Json, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
+import { isAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
-import { failure } from '../../../platform/problem.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
-import { clean } from '../../shared/terminal.ts';
+import { clean, plural } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
+import { periodOf } from '../period.ts';
 import { textOf } from './verify-output.ts';
+
+const VERBS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [id, file] = [flags.words[0], flags.text('check')];
@@ -17,9 +21,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const sender = flags.text('sender');
   if (sender !== null && (file === null || flags.text('keys') === null))
     throw failure('usage', '--sender requires --check and --keys', 'skein help proof');
-  if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')), sender);
+  const answer = answerIn(flags);
+  const period = unwrap(periodOf(flags, surface.now(), 'skein help proof'));
+  if (file !== null && (flags.text('since') ?? flags.text('until')) !== null)
+    throw failure('usage', '--since and --until do not apply to --check', 'skein help proof');
+  if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')), sender, answer);
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
-    proveHistory(deployment, flags.text('fleet'), id),
+    proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {
     throw error instanceof SkeinError ? failure('missing', error.message, 'skein help proof') : error;
   });
@@ -28,22 +36,40 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   return proof.missing.length === 0 ? 0 : 1;
 }
 
-function check(proof: string, keys: string | null, sender: string | null): Reply {
+function answerIn(flags: Parsed): Json | undefined {
+  const text = flags.text('answer');
+  if (text === null) return undefined;
+  if (flags.text('sender') === null) throw failure('usage', '--answer requires --sender', 'skein help proof');
+  try {
+    return copyJson(JSON.parse(text), 'the value');
+  } catch (error) {
+    throw failure('usage', `--answer is not JSON: ${messageOf(error)}`, `write a string as '"yes"'`);
+  }
+}
+
+function check(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
   const verdict = checkMessageProof(proof, keys);
-  const sent = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
+  const own = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
+  const sent = own.filter((one) => answer === undefined || isAnswer(one, answer));
   const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
     if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
-    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows nothing that ${clean(sender)} sent`)];
+    const ignored =
+      verdict.untrustedReports === 0
+        ? []
+        : [`ignored ${plural(verdict.untrustedReports, 'sector report')} that no known key signed`];
+    const lacking = answer === undefined ? `nothing that ${sender} sent` : `no such answer of ${sender}`;
+    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`), ...ignored];
     return [
       ...(sender === null ? verdict.facts : []).map(
         ({ time, kind, key, value }) =>
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
-      ...sent.flatMap(({ time, agent, id, type, data, signedBy }) => [
-        `${iso(time)}  ${clean(`${agent} ${type === null ? 'replied to' : `sent ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+      ...sent.flatMap(({ time, agent, kind, id, type, data, signedBy }) => [
+        `${iso(time)}  ${clean(`${agent} ${VERBS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
         style.paint('dim', `  its host signed with ${clean(signedBy)}`),
       ]),
+      ...ignored,
       style.paint('strong', 'the proof holds'),
       ...verdict.signedBy.map((key) => `signed by ${clean(key)}`),
       ...(keys === null

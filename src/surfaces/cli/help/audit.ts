@@ -46,6 +46,7 @@ export const AUDIT: Commands = {
     summary: "Export one message's history for an auditor, or check such a proof",
     description: [
       "Prints a JSON document with the inputs, step results, outputs, approvals and spending of a message and of all that its input caused, with the hashes that connect them to a signed checkpoint. It has no other message's data. Name the message by its id or idempotency key.",
+      "With the id of an action or gather, it exports the members' signed replies. With the ledger of a shard, `host/FLEET/NAME`, it exports what that shard sent.",
       '`--check` needs only that file, and exits with 1 if it was changed.',
     ],
     flags: {
@@ -59,8 +60,15 @@ export const AUDIT: Commands = {
       sender: {
         type: 'string',
         value: 'AGENT',
-        help: 'With --check and --keys: list what this agent sent; exit with 1 if nothing',
+        help: 'With --check and --keys: list what this agent, shard or member sent; exit with 1 if nothing',
       },
+      answer: { type: 'string', value: 'JSON', help: 'With --sender: exit with 1 unless the member gave this answer' },
+      since: {
+        type: 'string',
+        value: 'TIME',
+        help: 'For a shard: start of the period, as an age such as 2h or an ISO 8601 time',
+      },
+      until: { type: 'string', value: 'TIME', help: 'For a shard: end of the period' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },

@@ -138,6 +138,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       closed,
     ),
     response: Type.Object({
+      id: Type.String(),
       reached: Type.Boolean(),
       reason: Type.String(),
       invited: Count,

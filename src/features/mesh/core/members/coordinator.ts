@@ -106,7 +106,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     do {
       for (const [id, run] of this.#runs) {
         run.poll(now);
-        if (now >= run.forgetAt) this.#runs.delete(id);
+        if (now >= run.forgetAt) this.#forget(id);
       }
     } while (this.#exchangeLocally(now));
     for (const [host, frame] of hosts.flush(now)) emit({ type: 'send-host', host, frame });
@@ -125,6 +125,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       ...this.#runs.values(),
       ...parts.filter((part) => part !== undefined),
     ]);
+  }
+
+  #forget(run: string): void {
+    this.#runs.get(run)?.conclude();
+    this.#runs.delete(run);
   }
 
   #sendCensus(now: number): void {
@@ -197,7 +202,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         this.#sizes = message.sizes;
         return;
       case 'release':
-        return void this.#runs.delete(message.run);
+        return this.#forget(message.run);
       case 'survey': {
         const { link } = uplink; // a later link may use the same query for another survey
         return this.#survey(message, now, ({ query, members: all, sectors }) => {

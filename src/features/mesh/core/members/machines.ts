@@ -131,6 +131,8 @@ export type CoordinatorEffect =
   | SurveyAnswer
   /** Replace the sector's record, and answer with one `sector-stored`. */
   | { readonly type: 'store-sector'; readonly record: SectorRecord }
+  /** The operation has ended. These are the outcomes that this sector's members have reported themselves. */
+  | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
   | StoreEffect;

@@ -219,6 +219,15 @@ export class SectorRun {
     this.#reportTo.clear();
   }
 
+  conclude(): void {
+    if (this.#plan === undefined) return;
+    const outcomes = [...this.#groups.values()]
+      .flatMap(({ results }) => results)
+      .filter(({ outcome }) => outcome !== 'missed' && outcome !== 'unknown')
+      .map(({ name, outcome }): [string, string] => [name, outcome]);
+    this.#sector.emit({ type: 'concluded', id: this.id, action: this.#action, outcomes });
+  }
+
   wakeAt(): number {
     return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
   }

@@ -1,0 +1,100 @@
+/**
+ * What the members of one node answered or did in one operation, under one signature of that node. The report is a blob and the ledger
+ * gets only its hash, so the traffic between nodes does not grow with the members. docs/reference/ledger.md describes the format.
+ */
+import { hash, randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
+import { noteKey, type NoteSigner } from '../../../core/protocol/checkpoint.ts';
+import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
+import { hostId } from '../../../platform/host-address.ts';
+import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
+import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
+import { signerBeside } from '../../../runtime/embedded/store/host-key.ts';
+import { ledgerOrigin } from '../../../runtime/embedded/store/partition.ts';
+import type { ClusterNode } from '../cluster/types.ts';
+import { operationCaller, partitionDirectory } from '../names.ts';
+
+/** How long a report waits for an unavailable database. */
+const OUTAGE_MS = 30_000;
+
+export interface SectorReport {
+  readonly fleet: string;
+  /** Null in an embedded fleet. */
+  readonly node: string | null;
+  readonly id: string;
+  readonly type: string;
+  readonly kind: 'outcome' | 'answer';
+  readonly time: number;
+  readonly salt: string;
+  /** The members' names, by their outcome or by the `answerHash` of their answer. */
+  readonly members: Readonly<Record<string, readonly string[]>>;
+}
+
+export interface SignedReport {
+  /** A `SectorReport` as JSON. */
+  readonly text: string;
+  readonly key: string;
+  readonly signature: string;
+}
+
+export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind'> {
+  readonly replies: readonly (readonly [member: string, value: Json])[];
+}
+
+export interface ReportPlace {
+  readonly home: string;
+  readonly cluster?: Pick<ClusterNode, 'name' | 'database' | 'cipher'> | undefined;
+}
+
+/** Signs and stores a report, and returns its ledger entry. */
+export async function storeReport(
+  fleet: string,
+  place: ReportPlace,
+  { replies, ...operation }: MemberReplies,
+): Promise<{ entry: Json; blob: Json }> {
+  const { signer, blobs } = await openPlace(fleet, place);
+  const [salt, node] = [randomUUID(), place.cluster?.name ?? null];
+  const members: Record<string, string[]> = {};
+  for (const [name, value] of replies)
+    (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= []).push(name);
+  const text = JSON.stringify({ fleet, node, ...operation, time: Date.now(), salt, members } satisfies SectorReport);
+  const signature = Buffer.from(signer.sign(signedBytes(text))).toString('base64');
+  const blob = await blobs.put(JSON.stringify({ text, key: noteKey(signer, sha256), signature } satisfies SignedReport));
+  const caller = operationCaller(operation.id)?.message ?? null;
+  // A hexadecimal hash in the ledger would keep the blob from being erased.
+  const digest = Buffer.from(blob.sha256, 'hex').toString('base64');
+  return {
+    entry: { sector_report: reportKey(operation.id), caller, node, digest, bytes: blob.bytes },
+    blob: { [BLOB_FIELD]: { ...blob } },
+  };
+}
+
+/** An operation's id in a form that the history's index finds. */
+export function reportKey(id: string): string {
+  return hash('sha256', id).slice(0, 32);
+}
+
+export function answerHash(salt: string, answer: Json): string {
+  return hash('sha256', salt + canonicalJson(answer));
+}
+
+/** The key also signs checkpoints, and none begins with this line. */
+export function signedBytes(text: string): Buffer {
+  return Buffer.from(`skein sector report 1\n${text}`);
+}
+
+/** The signer has the key with which this node signs ledgers. */
+async function openPlace(fleet: string, { home, cluster }: ReportPlace): Promise<{ signer: NoteSigner; blobs: Blobs }> {
+  if (cluster === undefined) {
+    const directory = partitionDirectory(home, fleet, 0);
+    const signer = signerBeside(join(directory, 'store.db'), ledgerOrigin('flow', hostId('flow', fleet)));
+    return { signer, blobs: fileBlobs(join(directory, 'blobs')) };
+  }
+  const { postgresBlobs } = await import('../../../runtime/postgres/blobs.ts');
+  const { nodeSigner, nodeWitnessPath } = await import('../../../runtime/postgres/witness.ts');
+  return {
+    signer: nodeSigner(nodeWitnessPath(home, fleet), `skein/sector/${fleet}/${encodeURIComponent(cluster.name)}`),
+    blobs: postgresBlobs(cluster.database, fleet, AbortSignal.timeout(OUTAGE_MS), await cluster.cipher()),
+  };
+}
