@@ -21,6 +21,10 @@ export interface GatherOptions<R = unknown> {
   readonly members?: readonly string[];
   /** Invites only the members that have all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
+  /** From 0 (background) to 3 (critical). With it, the gather obeys circuit breakers and degraded modes. Default: it ignores both. */
+  readonly priority?: 0 | 1 | 2 | 3;
+  /** Who confirmed the gather, as a severely degraded mesh requires. It is recorded in the ledger, and not verified. */
+  readonly approvedBy?: string;
   /** Aborts the open calls and rejects the gather with the signal's reason. */
   readonly signal?: AbortSignal;
 }
@@ -103,6 +107,8 @@ export interface GatherRequest {
   readonly data: unknown;
   /** The caller's span. */
   readonly trace?: TraceContext;
+  /** Present if the gather has a priority. */
+  readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
 }
 
 /** A member as one gather sees it. */

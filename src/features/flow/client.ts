@@ -255,8 +255,8 @@ export class FlowClient {
   }
 
   /** A repeated `key` adds nothing. */
-  charge(charge: Charge, key: string): Promise<void> {
-    return this.guard(async () => void (await this.#port.say(ChargeIntent, charge, controlOnce(key))));
+  charge(charge: Charge, key: string): Promise<unknown> {
+    return this.guard(() => this.#port.say(ChargeIntent, charge, controlOnce(key)));
   }
 
   settled(): Promise<void> {

@@ -189,13 +189,13 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly act: <T, I = never>(
     contract: Contract<T, unknown, I>,
     payload: NoInfer<T | I>,
-    options?: Omit<ActOptions, 'idempotencyKey' | 'signal' | 'local'>,
+    options?: Omit<ActOptions, 'idempotencyKey' | 'signal' | 'local'> & Pick<StepOptions, 'reserve'>,
   ) => Promise<ActResult>;
   /** Like `act`, in phases. Needs `fleet()`. */
   readonly cascade: <T, I = never>(
     contract: Contract<T, unknown, I>,
     payload: NoInfer<T | I>,
-    options?: Omit<CascadeOptions, 'idempotencyKey' | 'signal'>,
+    options?: Omit<CascadeOptions, 'idempotencyKey' | 'signal'> & Pick<StepOptions, 'reserve'>,
   ) => Promise<CascadeResult>;
   /**
    * Asks every member that offers the contract, and waits durably for a quorum. A missed quorum is a result. Needs `fleet()`.
@@ -205,7 +205,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly gather: <T, R, I = never>(
     contract: Contract<T, R, I>,
     payload: NoInfer<T | I>,
-    options?: HandlerGatherOptions,
+    options?: HandlerGatherOptions & Pick<StepOptions, 'reserve'>,
   ) => Promise<GatherResult<R>>;
   /** Puts a tool call to the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
   readonly authorize: (tool: string, input: unknown, options?: AuthorizeOptions) => Promise<Authorization>;

@@ -128,6 +128,8 @@ export interface CascadeResult {
   readonly phases: readonly CascadePhase[];
   /** The names of the selected members that no phase lists, as after a wave has stopped. */
   readonly skipped: readonly string[];
+  /** Which budget kept the next phase of a `ctx.cascade` from starting, if any did. */
+  readonly overBudget?: string;
 }
 
 /** The options of `ctx.gather`. They are stored, so none is a function. */

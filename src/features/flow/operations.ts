@@ -269,10 +269,18 @@ export class Operations {
     const what = `the ${contract.type} of a call`;
     const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
     // An operation of the mesh is known by what it does.
-    const inner = contract.type === MESH_TYPE ? (copies[0] as { readonly kind: string; readonly type: string }) : undefined;
+    const inner =
+      contract.type === MESH_TYPE
+        ? (copies[0] as unknown as {
+            readonly kind: string;
+            readonly type: string;
+            readonly options: Pick<StepOptions, 'reserve'>;
+          })
+        : undefined;
+    const reserve = inner?.options.reserve;
     const begin: Begin = async (operation, logged) => {
       const { flow, blobs } = environment();
-      if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
       // A call that is made again leaves out the results that it has, and continues the callees that it had.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined;
       const staged: Json[] = [];
@@ -288,6 +296,7 @@ export class Operations {
         do: 'call',
         ...operation,
         ...(inner && { type: MESH_TYPE }),
+        ...(reserve && { reserve }),
         ...(contract.to && { to: contract.to }),
         concurrency,
         ...(isRepeated ? { isRepeated } : {}),

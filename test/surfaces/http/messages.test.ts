@@ -158,3 +158,13 @@ test('the members of a fleet can be listed, act and answer', async () => {
   const gathered = await api.post('/fleets/shop/gathers', { contract: 'order', data: { item: 'pan' }, timeoutMs: 300_000 });
   expect(gathered.body).toMatchObject({ reached: true, answers: [{ member: 'seller', value: 'one pan' }] });
 });
+
+test('a member can be quarantined and healed', async () => {
+  const health = async () => (await api.get('/fleets/shop/mesh')).body;
+  expect((await api.post('/fleets/shop/mesh/quarantine', { members: ['till'] })).body).toEqual({ members: ['till'] });
+  expect(await health()).toMatchObject({ mode: 'EMERGENCY', sectors: [{ quarantined: 1 }] });
+  const refused = await api.post('/fleets/shop/gathers', { contract: 'order', data: { item: 'pan' }, priority: 1 });
+  expect(refused.body).toMatchObject({ status: 409, code: 'degraded' });
+  expect((await api.post('/fleets/shop/mesh/heal', {})).body).toEqual({ members: ['till'] });
+  expect(await health()).toMatchObject({ mode: 'FULL', conflicts: [] });
+});

@@ -5,6 +5,7 @@ import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/co
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';
 import type { MeshTables } from './mesh-tables.ts';
+import { storeWithoutReasons } from '../mesh/stored-reasons.ts';
 
 export interface RootOptions {
   readonly term: number;
@@ -47,7 +48,7 @@ export class RunningRoot {
     if (!this.isRunning) return;
     if (effect.type === 'send') return this.#options.send(effect.node, effect.frame);
     const { id, records } = effect;
-    this.#options.tables.store(id, records, this.term).then(
+    storeWithoutReasons(id, records, (kept) => this.#options.tables.store(id, kept, this.term)).then(
       (stored) => {
         this.handle({ type: 'stored', id, records: stored });
         if (records.result !== undefined) this.#options.onFinished();

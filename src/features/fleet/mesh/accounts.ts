@@ -1,27 +1,30 @@
 /** What the operations of a mesh leave behind in their fleet: the members' spending, the ledger entries of gathers, and spans. */
 import { randomUUID } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { canonicalJson, type Json, messageOf, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';
-import type { Spend } from '../../flow/core/index.ts';
+import type { Charge } from '../../flow/core/index.ts';
 import { MESH_AGENT } from '../../flow/core/plan.ts';
 import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { AgentCalls } from './gather-agents.ts';
 import { Cleanups } from './gather-client.ts';
 import { type MemberReplies, type ReportPlace, storeReport } from './sector-report.ts';
+import { type SpendBatch, SpendReports } from './spend-reports.ts';
 import type { ActResult } from './types.ts';
 
 export class MeshAccounts {
+  readonly reports: SpendReports = new SpendReports((batch) => this.charge(batch));
+  /** Stops an operation that may spend no more. */
+  onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
   readonly #warn: (detail: string) => void;
   readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
-  /** By operation: the reports of this turn of the event loop, which share a commit. */
-  readonly #unwritten = new Map<string, { tokens: number; usd: number }>();
+  /** By open gather: why it may make no more calls, or null. */
+  readonly #refusals = new Map<string, string | null>();
   /** The actions that have an open span. A client repeats its request while it waits. */
   readonly #traced = new Set<string>();
 
@@ -45,22 +48,39 @@ export class MeshAccounts {
     );
   }
 
-  spend(id: string, { tokens, usd }: Required<Spend>): void {
-    const sum = this.#unwritten.get(id) ?? { tokens: 0, usd: 0 };
-    sum.tokens += tokens;
-    sum.usd += usd;
-    if (this.#unwritten.has(id)) return;
-    this.#unwritten.set(id, sum);
-    this.#writes.add(
-      nextTurn().then(() => {
-        this.#unwritten.delete(id);
-        return this.#write(id, { members_of: id, usage: sum }, sum);
-      }),
-    );
+  /** Which budget of the operation's caller is exhausted, or null. */
+  async findExhausted(id: string): Promise<string | null> {
+    return this.#send(id, {});
+  }
+
+  /** Resolves with whether the batch is durable. An operation whose cost is not recorded stops too. */
+  async charge({ id, key, ...spend }: SpendBatch): Promise<boolean> {
+    if (spend.tokens + spend.usd === 0) return true;
+    const stop = (reason: string): void => {
+      if (this.#refusals.has(id)) this.#refusals.set(id, reason);
+      this.onOverspent(id, reason);
+    };
+    try {
+      const shortage = await this.#send(id, { entry: { members_of: id, usage: spend }, spend }, sha256Hex(`${key} ${id}`));
+      if (shortage !== null) stop(shortage);
+      return true;
+    } catch (error) {
+      this.#warn(`the spending ${JSON.stringify(spend)} of ${id} was not recorded: ${messageOf(error)}`);
+      stop('what its members have spent could not be recorded');
+      return false;
+    }
+  }
+
+  /** Until the gather has ended, the result tells why it may make no more calls. */
+  watch(id: string, ended: AbortSignal): () => string | null {
+    this.#refusals.set(id, null);
+    ended.addEventListener('abort', () => this.#refusals.delete(id));
+    return () => this.#refusals.get(id) ?? null;
   }
 
   /** Resolves when what was reported so far is durable, or after a few seconds. */
   written(): Promise<void> {
+    this.#writes.add(this.reports.idle());
     return this.#writes.idle();
   }
 
@@ -87,9 +107,14 @@ export class MeshAccounts {
   }
 
   /** Records the calls of these members. The ledger cannot be erased, so it gets nothing of the request or the answers. */
-  observeGather({ id, type, trace }: GatherRequest, targets: readonly GatherTarget[], ended: AbortSignal): GatherTarget[] {
+  observeGather(
+    { id, type, trace, admission }: GatherRequest,
+    targets: readonly GatherTarget[],
+    ended: AbortSignal,
+  ): GatherTarget[] {
     const outcomes = new Map<GatherTarget, 'answered' | 'failed' | 'unanswered'>();
     let span: Span | null = null;
+    let begun: Promise<unknown>;
     const end = (): void => {
       const counts = { invited: outcomes.size, answered: 0, failed: 0, unanswered: 0 };
       for (const outcome of outcomes.values()) counts[outcome] += 1;
@@ -103,11 +128,16 @@ export class MeshAccounts {
     const call = (target: GatherTarget, signal: AbortSignal): Promise<unknown> => {
       if (outcomes.size === 0) {
         span = this.#span('gather', id, type, trace);
-        this.#writes.add(this.#write(id, { gather: id, part: 'begin', type }));
+        const { approvedBy } = admission ?? {};
+        begun = this.#send(id, { entry: { gather: id, part: 'begin', type, ...(approvedBy && { approvedBy }) } });
         ended.addEventListener('abort', end);
       }
       outcomes.set(target, outcomes.get(target) ?? 'unanswered');
-      const answer = span === null ? target.call(signal) : span.activate(() => target.call(signal));
+      // No member is asked before the ledger says so.
+      const answer = begun.then(() => {
+        signal.throwIfAborted();
+        return span === null ? target.call(signal) : span.activate(() => target.call(signal));
+      });
       answer.then(
         () => outcomes.set(target, 'answered'),
         () => outcomes.get(target) === 'answered' || outcomes.set(target, 'failed'),
@@ -122,7 +152,7 @@ export class MeshAccounts {
     if (replied.replies.length === 0) return;
     this.#writes.add(
       storeReport(this.#fleet.name, this.#place, replied).then(
-        ({ entry, blob }) => this.#write(replied.id, entry, undefined, blob),
+        ({ entry, blob }) => this.#write(replied.id, entry, blob),
         (error: unknown) => this.#warn(`the members' replies in ${replied.id} were not signed: ${messageOf(error)}`),
       ),
     );
@@ -148,17 +178,20 @@ export class MeshAccounts {
     return span;
   }
 
-  async #write(id: string, entry: Json, spend?: Required<Spend>, blob?: Json): Promise<void> {
+  async #write(id: string, entry: Json, blob?: Json): Promise<void> {
+    try {
+      await this.#send(id, { entry, ...(blob !== undefined && { blob }) });
+    } catch (error) {
+      this.#warn(`${JSON.stringify(entry)} was not recorded: ${messageOf(error)}`);
+    }
+  }
+
+  async #send(id: string, charge: Omit<Charge, 'key'>, idempotencyKey: string = randomUUID()): Promise<string | null> {
     const caller = operationCaller(id);
     const key = this.#fleet.agents.some(({ plan }) => plan.name === caller?.agent)
       ? `${caller!.agent}/${caller!.message}`
       : `${MESH_AGENT}/`;
-    try {
-      await (
-        await this.#flow
-      ).charge({ key, entry, ...(spend && { spend }), ...(blob !== undefined && { blob }) }, randomUUID(), caller?.partition);
-    } catch (error) {
-      this.#warn(`${JSON.stringify(entry)} was not recorded: ${messageOf(error)}`);
-    }
+    const shortage = await (await this.#flow).charge({ key, ...charge }, idempotencyKey, caller?.partition);
+    return typeof shortage === 'string' ? shortage : null;
   }
 }

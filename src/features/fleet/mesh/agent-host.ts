@@ -22,12 +22,12 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
   const joined = Promise.withResolvers<void>();
   let awaited = instances ?? 1;
   const runner = new Runner({
-    handlers,
+    handlers: sector.spending.reports.awaitedBy(handlers),
     actions,
     clock,
     spinLimitMs,
     warn,
-    spend: sector.spend,
+    spend: sector.spending.reports.add,
     report: (input) => driver.handle(input),
     vetoOf({ id, action, payload }) {
       const reason = guard.vetoOf({ id, type: action, payload })(agent);

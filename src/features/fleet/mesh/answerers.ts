@@ -2,7 +2,14 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import type { MemberSelector, MeshMember } from './types.ts';
 
+export interface AnsweredCall {
+  readonly name: string;
+  readonly isFault: boolean;
+}
+
 export interface Answerers {
+  /** Feeds the breakers with the `calls` of one gather, to which `call` adds each that its member has answered or failed. */
+  record(calls: readonly AnsweredCall[]): void;
   /** The members that offer the contract and match, including quarantined ones, ordered by name. */
   list(type: string, selector: MemberSelector): Promise<readonly MeshMember[]>;
   /**
@@ -13,6 +20,6 @@ export interface Answerers {
     member: MeshMember,
     type: string,
     payload: Json,
-    how: { readonly id: string; readonly signal: AbortSignal },
+    how: { readonly id: string; readonly signal: AbortSignal; readonly calls?: AnsweredCall[] | undefined },
   ): Promise<unknown>;
 }

@@ -60,6 +60,7 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
 export function meshOver(
   send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>,
   gather: GatherMethod,
+  findExhausted?: () => Promise<string | null>,
 ): MeshClient {
   const act = async (
     action: string,
@@ -86,6 +87,7 @@ export function meshOver(
     checkOptions<CascadeOptions>('cascade', options, CASCADE_RULES);
     const { runCascade } = await import('./cascade.ts');
     return runCascade(type, options, {
+      findExhausted,
       act: (how) => act(type, null, payload, how),
       members: () => send({ op: 'mesh', do: 'members' }, options.signal) as Promise<readonly MeshMember[]>,
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,

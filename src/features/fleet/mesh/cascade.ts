@@ -8,6 +8,8 @@ interface CascadeMesh {
   act(options: ActOptions): Promise<ActResult>;
   members(): Promise<readonly MeshMember[]>;
   hasBegun(id: string): Promise<boolean>;
+  /** Which budget of the calling handler is exhausted, or null. For other callers, `act` rejects. */
+  readonly findExhausted?: (() => Promise<string | null>) | undefined;
 }
 
 interface Phase {
@@ -69,6 +71,9 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
     const members = [...new Set(pick(left.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
     if (index <= last ? begun[index] !== true : members.length === 0) continue;
+    // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
+    const overBudget = index > last && phases.length > 0 ? await mesh.findExhausted?.() : null;
+    if (overBudget != null) return { completed: false, phases, skipped: left.map((member) => member.name), overBudget };
     const quorum = shared.quorum ?? own.quorum;
     // oxlint-disable-next-line no-await-in-loop -- one phase after the other
     const result = await mesh.act({

@@ -13,7 +13,7 @@ import type { HandlerOperation } from './handler-methods.ts';
 
 /** A flow, or the router of a cluster. */
 export interface AgentCalls extends Pick<FlowClient, 'submit' | 'result' | 'cancel' | 'status'> {
-  charge(charge: Charge, key: string, partition?: number): Promise<void>;
+  charge(charge: Charge, key: string, partition?: number): Promise<unknown>;
 }
 
 /** The gather of a handler. Its messages have chosen ids, by which a later run finds them. */

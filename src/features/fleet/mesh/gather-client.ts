@@ -9,7 +9,10 @@ const CLEANUP_MS = 5_000;
 export function gatherThrough(connection: { request: GatherExchange }): GatherMethod & { idle(): Promise<void> } {
   const cleanups = new Cleanups();
   const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
-  const gather = gatherFrom((request, ended) => remoteTargets(exchange, request, false, ended, cleanups));
+  const gather = gatherFrom(
+    (request, ended) => remoteTargets(exchange, request, false, ended, cleanups),
+    () => cleanups.idle(),
+  );
   return Object.assign(gather, { idle: () => cleanups.idle() });
 }
 

@@ -15,6 +15,7 @@ export interface GatherMethod {
    *
    * @throws InvalidDataError if the payload violates the contract, and InvalidOptionError for an invalid option.
    * @throws SkeinError with the code `no-members` if no member matches, or a named one is missing.
+   * @throws SkeinError with the code `over-budget`, or `degraded` if the mesh's mode does not admit its `priority`.
    * @example
    * const { reached, agreed } = await app.mesh.gather(Vote, { text }, { quorum: { count: 3 }, agreeOn: (vote) => vote.verdict });
    */
@@ -23,7 +24,7 @@ export interface GatherMethod {
   (type: string, payload: unknown, options?: GatherOptions): Gather;
 }
 
-export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMethod {
+export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, closed?: AbortSignal): GatherMethod {
   return (given: Contract | string, payload: unknown, options?: GatherOptions<never>): Gather<never> => {
     const contract = typeof given === 'string' ? undefined : given;
     const request = (): GatherRequest => {
@@ -32,7 +33,7 @@ export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMe
       return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace() };
     };
     const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
-    return startGather<never>({ request, source, accept, closed }, options);
+    return startGather<never>({ request, source, accept, closed, recorded }, options);
   };
 }
 

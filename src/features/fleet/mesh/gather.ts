@@ -1,7 +1,7 @@
 /** The gathers of a fleet's process: its own, and those that clients and other nodes relay through it. */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
-import { CancelledError, ClosedError, getField, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { CancelledError, ClosedError, getField, SkeinError } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
@@ -18,12 +18,14 @@ import { gatheredContracts, type HandlerOperation } from './handler-methods.ts';
 import type { HandlerGatherOptions } from './types.ts';
 import { startGather } from '../../mesh/gather/engine.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
+import type { MeshHealth } from '../../mesh/core/index.ts';
 
 export interface FleetGathersOptions {
   readonly agents: readonly Agent[];
   readonly flow: Promise<AgentCalls>;
   /** The members that have joined through this process. */
   readonly joined: Answerers;
+  readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
   readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
 }
@@ -36,11 +38,12 @@ export class FleetGathers {
   /** By the id of the request. A repeat joins the listing that is under way. */
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
+  readonly #recorded = async (): Promise<void> => (await this.#options.accounts()).written();
 
   constructor(options: FleetGathersOptions) {
     this.#options = options;
     setMaxListeners(0, this.#closed.signal);
-    this.gather = gatherFrom((request, ended) => this.#targets(request, false, ended), this.#closed.signal);
+    this.gather = gatherFrom((request, ended) => this.#targets(request, false, ended), this.#recorded, this.#closed.signal);
   }
 
   async answer(request: GatherWireRequest): Promise<unknown> {
@@ -59,7 +62,9 @@ export class FleetGathers {
       return this.#askNode(request.node, request, this.#closed.signal);
     const session = this.#sessions.get(request.session);
     if (session === undefined) throw lost(request.node);
-    return session.answer(request);
+    const answer = await session.answer(request);
+    if (request.do === 'close') await this.#recorded();
+    return answer;
   }
 
   run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
@@ -74,6 +79,7 @@ export class FleetGathers {
         source: (request, ended) => this.#targets(request, false, ended, { ...operation, isInterrupted }),
         accept: (answer, member) => acceptAnswer(answer, member, gatheredContracts.get(`${operation.agent} ${type}`)),
         closed,
+        recorded: this.#recorded,
       },
       { ...options, signal, ...(field && { agreeOn }) },
     );
@@ -107,31 +113,27 @@ export class FleetGathers {
   /** `isLocal`: without the agents and the members of other nodes. */
   async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
     const { agents, joined } = this.#options;
-    const { id, type } = asked;
+    const { type } = asked;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
     const contract = offering[0]?.offers.find((one) => one.type === type);
     const request = contract === undefined ? asked : { ...asked, data: acceptPayload(asked.data, type, contract) };
-    const [{ agentTarget }, accounts] = await Promise.all([import('./gather-agents.ts'), this.#options.accounts()]);
+    const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts] = await Promise.all([
+      import('./gather-agents.ts'),
+      import('./gather-members.ts'),
+      this.#options.accounts(),
+    ]);
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
-    const [flow, members, elsewhere] = await Promise.all([
+    const [flow, callable, elsewhere] = await Promise.all([
       this.#options.flow,
-      joined.list(type, {}),
+      joinedTargets(joined, accounts, request, contract, ended),
       isLocal ? [] : this.#otherNodes(request, ended),
     ]);
-    const callable = members
-      .filter(({ state }) => state === 'up')
-      .map((member): GatherTarget => ({
-        name: member.name,
-        node: member.node,
-        labels: member.labels,
-        idempotent: member.idempotent,
-        call: async (signal) =>
-          acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
-      }));
     const here = accounts.attestGather(request, callable, ended);
     if (isLocal) return here;
     const own = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
-    return accounts.observeGather(request, [...own, ...here, ...elsewhere], ended);
+    const targets = [...own, ...here, ...elsewhere];
+    if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
+    return accounts.observeGather(request, targets, ended);
   }
 
   async #otherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

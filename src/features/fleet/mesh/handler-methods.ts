@@ -6,6 +6,7 @@ import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, 
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { GatherResult } from '../../../platform/gather-types.ts';
 import { anAction } from '../../flow/agent.ts';
+import { findInvalidReserve } from '../../flow/core/budgets.ts';
 import { MESH_AGENT, MESH_TYPE } from '../../flow/core/plan.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { agent, NonRetryableError } from '../../flow/open.ts';
@@ -17,7 +18,7 @@ import type { ActResult, CascadeResult } from './types.ts';
 
 /** After a restart, joined members need a moment to connect again. */
 const ATTEMPTS_WITHOUT_MEMBERS = 5;
-const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict']);
+const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict', 'degraded']);
 
 interface Request {
   readonly kind: 'act' | 'cascade' | 'gather';
@@ -101,7 +102,8 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
       { ...request, partition },
       kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : own,
     );
-    const operation = { ...request, id, correlation, user };
+    const { reserve: _, ...options } = request.options as Record<string, unknown>; // the caller holds it
+    const operation = { ...request, options, id, correlation, user };
     ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));
     const result = await ctx.step(kind, ({ signal }) =>
       mesh.run(operation, signal).catch((error: unknown) => {
@@ -138,5 +140,9 @@ function summarize({
 }
 
 function storable(rules: object): OptionRules {
-  return Object.fromEntries(Object.entries(rules).filter(([name]) => !['signal', 'idempotencyKey', 'local'].includes(name)));
+  return Object.fromEntries(
+    Object.entries({ ...rules, reserve: findInvalidReserve }).filter(
+      ([name]) => !['signal', 'idempotencyKey', 'local'].includes(name),
+    ),
+  );
 }

@@ -1,25 +1,29 @@
 /** Answers the requests of gathers for the members of a joined process. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { AnswerContext, JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';
 import { frozen, received } from './runner.ts';
 import { acceptSpend } from '../../flow/usage.ts';
+import type { SpendReports } from './spend-reports.ts';
 
 export class JoinedAnswers {
   readonly #options: Pick<JoinMeshOptions, 'offers' | 'answer'>;
   readonly #send: (line: ClientLine) => void;
+  readonly #reports: SpendReports;
   /** By the number of the call, which is unique on one connection. */
   readonly #open = new Map<number, AbortController>();
 
-  constructor(options: Pick<JoinMeshOptions, 'offers' | 'answer'>, send: (line: ClientLine) => void) {
+  constructor(options: Pick<JoinMeshOptions, 'offers' | 'answer'>, reports: SpendReports, send: (line: ClientLine) => void) {
     this.#options = options;
     this.#send = send;
+    this.#reports = reports;
   }
 
   ask({ id, contract: type, payload, calls }: AskLine): void {
     const contract = this.#options.offers?.find((one) => one.type === type);
-    const spend: AnswerContext['spend'] = (report) => this.#send({ type: 'spend', id, ...acceptSpend(report) });
+    const spend: AnswerContext['spend'] = (report) => this.#reports.add(id, acceptSpend(report));
     let data: unknown;
     for (const { call, member } of calls) {
       const controller = new AbortController();
@@ -32,6 +36,7 @@ export class JoinedAnswers {
       };
       void work()
         .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: messageOf(error) }))
+        .then((line) => (this.#reports.hasUnsent ? nextTurn(line) : line)) // its cost goes first
         .then((line) => !controller.signal.aborted && this.#open.delete(call) && this.#send(line));
     }
   }

@@ -1,6 +1,7 @@
 /** The members of one `joinMesh` call: their member host, which commits on this process's clock, and its connection to the node. */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
@@ -12,6 +13,7 @@ import { readLines, writeLine } from './lines.ts';
 import { offerLabels } from './member-info.ts';
 import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, takenText } from './member-lines.ts';
 import { Runner } from './runner.ts';
+import { SpendReports } from './spend-reports.ts';
 
 const RETRY_MS = 200;
 /** How long a fleet that is running gets to accept the members. */
@@ -37,8 +39,16 @@ export class JoinedProcess {
   #unanswered = Infinity;
   /** The labels that the members were declared with, as JSON. */
   #declared = '';
-  /** Of the calls that were running when the connection was lost. */
-  readonly #unsentSpending: ClientLine[] = [];
+  /** By key: the reports that are sent on each connection, until the node has stored them. */
+  readonly #unconfirmed = new Map<string, { readonly line: ClientLine; confirm(): void }>();
+  readonly #reports = new SpendReports(
+    (batch) =>
+      new Promise<void>((confirm) => {
+        const line = { type: 'spend', ...batch } as const;
+        this.#unconfirmed.set(batch.key, { line, confirm });
+        if (this.#isWelcome) this.#sendInTurn(line);
+      }),
+  );
   readonly #taken = new Set<string>();
   #problem = 'it has not answered';
   #giveUpAt = Infinity;
@@ -52,21 +62,13 @@ export class JoinedProcess {
     this.#onError =
       guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
     this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
-    this.#answers = new JoinedAnswers(options, (line) => {
-      // The answers of one turn of the event loop share a write.
-      const socket = this.#socket;
-      if (socket?.writableCorked === 0) {
-        socket.cork();
-        setImmediate(() => socket.uncork());
-      }
-      this.#send(line);
-    });
+    this.#answers = new JoinedAnswers(options, this.#reports, (line) => this.#sendInTurn(line));
     this.#runner = new Runner({
-      handlers: { commit() {}, ...options },
+      handlers: this.#reports.awaitedBy({ commit() {}, ...options }),
       actions,
       clock,
       spinLimitMs: Infinity,
-      spend: (id, spend) => this.#send({ type: 'spend', id, ...spend }),
+      spend: this.#reports.add,
       vetoOf:
         ({ run }) =>
         (member) =>
@@ -142,7 +144,10 @@ export class JoinedProcess {
     else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
     else if (line.type === 'cancel') this.#answers.cancel(line.call);
     else if (line.type === 'error') this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
-    else if (line.type === 'veto') {
+    else if (line.type === 'spent') {
+      this.#unconfirmed.get(line.key)?.confirm();
+      this.#unconfirmed.delete(line.key);
+    } else if (line.type === 'veto') {
       const vetoes = this.#vetoes.get(line.run) ?? new Map<string, string>();
       this.#vetoes.set(line.run, vetoes);
       for (const name of line.members) vetoes.set(name, line.reason);
@@ -170,7 +175,7 @@ export class JoinedProcess {
     const spec = { actions: actions.map(({ type }) => type), labels };
     for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
     this.#taken.clear();
-    for (const line of this.#unsentSpending.splice(0)) this.#send(line);
+    for (const { line } of this.#unconfirmed.values()) this.#send(line);
     this.#driver.handle({ type: 'closed' }); // makes it connect now
   }
 
@@ -198,9 +203,26 @@ export class JoinedProcess {
     else this.#starting.reject(error);
   }
 
+  /** The lines of one turn of the event loop share a write. */
+  #sendInTurn(line: ClientLine): void {
+    const socket = this.#socket;
+    if (socket?.writableCorked === 0) {
+      socket.cork();
+      setImmediate(() => socket.uncork());
+    }
+    this.#send(line);
+  }
+
+  /** The turn after the last confirmation lets the outcomes through that have waited for it. */
+  async #flushSpending(): Promise<void> {
+    if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmed.size === 0)) return;
+    const done = new AbortController();
+    await Promise.race([this.#reports.idle().then(() => sleep(0)), sleep(LEAVE_MS, null, done)]);
+    done.abort();
+  }
+
   #send(line: ClientLine): void {
-    if (line.type === 'spend' && !this.#isWelcome) this.#unsentSpending.push(line);
-    else if (this.#socket !== null) writeLine(this.#socket, line);
+    if (this.#socket !== null) writeLine(this.#socket, line);
   }
 
   #leave(): Promise<void> {
@@ -208,9 +230,11 @@ export class JoinedProcess {
       clearTimeout(this.#retry);
       this.#answers.cancelAll();
       await Promise.resolve(); // `commit` may be the caller
+      await this.#flushSpending();
       for (const name of this.#options.members) this.#driver.handle({ type: 'leave', name });
       this.#driver.poll();
       await this.#runner.close('its process has left the mesh');
+      await this.#flushSpending();
       this.#driver.poll(); // the last reports
       this.#driver.close();
       const socket = this.#socket;

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { InvalidDataError, type Json, messageOf } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
+import type { AnsweredCall } from './answerers.ts';
 import type { Deed } from './guard.ts';
 import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
@@ -14,6 +15,14 @@ const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
 /** A member may be late, and a veto is still of use then. */
 const WATCH_AFTER_MS = 1_000;
 
+interface OpenCall {
+  readonly id: string;
+  readonly member: string;
+  readonly answered: AnsweredCall[] | undefined;
+  resolve(value: unknown): void;
+  reject(error: Error): void;
+}
+
 export class MemberConnection {
   /** The value of `HOST_LABEL` of its members. */
   id: string = randomUUID();
@@ -22,7 +31,7 @@ export class MemberConnection {
   /** A client has one or the other: `joinMesh` runs its own member host, and exchanges frames. */
   #lines: LineHost | null = null;
   #frames: { readonly link: HostLink; readonly watch: VetoWatch } | null = null;
-  readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
+  readonly #calls = new Map<number, OpenCall>();
   #lastCall = 0;
   #batch: AskLine | null = null;
 
@@ -42,7 +51,7 @@ export class MemberConnection {
   }
 
   /** The calls of one gather that are made in one tick share a line. */
-  ask(member: string, { id, type, payload }: Deed, signal: AbortSignal): Promise<unknown> {
+  ask(member: string, { id, type, payload }: Deed, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
       const batch: AskLine = (this.#batch = { type: 'ask', id, contract: type, payload, calls: [] });
@@ -53,7 +62,7 @@ export class MemberConnection {
     }
     this.#batch.calls.push({ call, member });
     return new Promise((resolve, reject) => {
-      this.#calls.set(call, { resolve, reject });
+      this.#calls.set(call, { id, member, answered, resolve, reject });
       signal.addEventListener('abort', () => {
         if (this.#calls.delete(call)) queueMicrotask(() => this.#send({ type: 'cancel', call }));
         reject(signal.reason);
@@ -61,8 +70,27 @@ export class MemberConnection {
     });
   }
 
+  failCalls(id: string, reason: string): void {
+    for (const [call, open] of this.#calls) {
+      if (open.id !== id) continue;
+      this.#calls.delete(call);
+      queueMicrotask(() => this.#send({ type: 'cancel', call }));
+      open.reject(new Error(reason));
+    }
+  }
+
+  #spend({ id, key, tokens = 0, usd = 0 }: Extract<ClientLine, { type: 'spend' }>): void {
+    const { spending } = this.#sector;
+    if (key === undefined) return spending.reports.add(id, { tokens, usd });
+    const charging = spending.charge({ id, key, tokens, usd });
+    spending.reports.track(
+      id,
+      charging.then((isDurable) => isDurable && this.#send({ type: 'spent', key })),
+    );
+  }
+
   #receive(line: ClientLine): void {
-    if (line.type === 'spend') return this.#sector.spend(line.id, { tokens: line.tokens ?? 0, usd: line.usd ?? 0 });
+    if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'answer') return this.#answered(line.call, line.value ?? null, line.error);
     if (line.type === 'hello' && this.#lines === null && this.#frames === null) return this.#welcome(line.host);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
@@ -82,6 +110,7 @@ export class MemberConnection {
   #answered(call: number, value: Json, error: string | undefined): void {
     const waiting = this.#calls.get(call);
     this.#calls.delete(call);
+    waiting?.answered?.push({ name: waiting.member, isFault: error !== undefined });
     if (error === undefined) waiting?.resolve(value);
     else waiting?.reject(new Error(error));
   }

@@ -36,7 +36,7 @@ export type ClientLine =
   | ReportLine
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
-  | { readonly type: 'spend'; readonly id: string; readonly tokens?: number; readonly usd?: number }
+  | { readonly type: 'spend'; readonly id: string; readonly key?: string; readonly tokens?: number; readonly usd?: number }
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
@@ -49,6 +49,7 @@ export interface AskLine {
 }
 
 export type NodeLine =
+  | { readonly type: 'spent'; readonly key: string }
   | { readonly type: 'joined'; readonly members: Names }
   | { readonly type: 'error'; readonly code: string; readonly message: string; readonly members?: Names }
   | {
@@ -104,6 +105,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   answer: { call: is.required(is.integer(0)), value: is.anything, error: is.string },
   spend: {
     id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),
+    key: is.matching(/^[\w-]{1,64}$/, '1 to 64 letters, digits, hyphens and underscores'),
     tokens: is.integer(0, 1e15),
     usd: is.number(0, 1e15),
   },

@@ -27,6 +27,7 @@ import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { MemberReplies } from './sector-report.ts';
+import { storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
 const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
@@ -54,7 +55,7 @@ export class MeshNode implements Sector {
   readonly labels: Sector['labels'];
   readonly agents: readonly string[];
   readonly warn: Sector['warn'];
-  readonly spend: Sector['spend'];
+  readonly spending: Sector['spending'];
   readonly #options: MeshNodeOptions;
   readonly #coordinator: Coordinator;
   readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
@@ -70,11 +71,11 @@ export class MeshNode implements Sector {
   #count = 0;
   #closed: ClosedError | null = null;
 
-  constructor(options: MeshNodeOptions, warn: Sector['warn'], spend: Sector['spend']) {
+  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: Sector['spending']) {
     const { definition, home, link } = options;
     this.#options = options;
     this.warn = warn;
-    this.spend = spend;
+    this.spending = spending;
     this.clock = options.clock ?? systemClock();
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
@@ -157,6 +158,12 @@ export class MeshNode implements Sector {
     this.#driver.handle({ type: 'cancel', id });
   }
 
+  /** Aborts the action unless it is decided, or fails the gather's open calls on this node. */
+  stop(id: string, reason: string): void {
+    this.#driver.handle({ type: 'stop', id, reason });
+    for (const connection of this.#connections) connection.failCalls(id, reason);
+  }
+
   async members(): Promise<MeshMember[]> {
     const { definition, link } = this.#options;
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
@@ -185,6 +192,7 @@ export class MeshNode implements Sector {
   }
 
   readonly answerers: Answerers = {
+    record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
       const connections = new Map([...this.#connections].map((one) => [one.id, one]));
       return this.#coordinator
@@ -197,14 +205,14 @@ export class MeshNode implements Sector {
         })
         .toSorted(byName);
     },
-    call: async (member, type, payload, { id, signal }) => {
+    call: async (member, type, payload, { id, signal, calls }) => {
       const connection = this.#listed.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
       const deed = { id, type, payload };
       const veto = this.#vetoInThisTick(deed)(member.name);
       if (veto !== null) throw new Error(veto);
       signal.throwIfAborted();
-      return connection.ask(member.name, deed, signal);
+      return connection.ask(member.name, deed, signal, calls);
     },
   };
 
@@ -269,7 +277,7 @@ export class MeshNode implements Sector {
       case 'store': {
         const { id } = effect;
         return void this.#store()
-          .then((store) => store.store(id, effect.records))
+          .then((store) => storeWithoutReasons(id, effect.records, (records) => store.store(id, records)))
           .then(
             (records) => this.#driver.handle({ type: 'stored', id, records }),
             (error: unknown) => this.#driver.handle({ type: 'store-failed', id, message: messageOf(error) }),

@@ -2,7 +2,7 @@
 import type { Frame } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
-import type { Spend } from '../../flow/core/index.ts';
+import type { SpendBatch, SpendReports } from './spend-reports.ts';
 
 export interface Sector {
   readonly clock: MeshClock;
@@ -13,8 +13,8 @@ export interface Sector {
   readonly agents: readonly string[];
   /** Connects a member host to the coordinator. */
   attach(host: AttachedHost): HostLink;
-  /** A member has spent something for the action or gather `id`. */
-  readonly spend: (id: string, spend: Required<Spend>) => void;
+  /** `charge` resolves with whether the batch is durable. */
+  readonly spending: { readonly reports: SpendReports; charge(batch: SpendBatch): Promise<boolean> };
   warn(detail: string): void;
 }
 

@@ -50,7 +50,9 @@ export class MeshService implements HandlerMesh {
       flow: options.calls,
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
+      health: async () => (await this.#started()).status(),
       joined: {
+        record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
         list: async (...asked) => (await this.#node)?.answerers.list(...asked) ?? [],
         call: async (...asked) => (await this.#started()).answerers.call(...asked),
       },
@@ -107,15 +109,11 @@ export class MeshService implements HandlerMesh {
 
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
-    if (kind === 'gather') {
-      const result = await this.#gathers.run(operation, signal);
-      await (await this.#accounts)?.written();
-      return result;
-    }
+    if (kind === 'gather') return this.#gathers.run(operation, signal);
     // An action outlives a run that was only interrupted, and the next run gets its result.
     const send = async (request: MeshRequest): Promise<unknown> =>
       request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
-    const mesh = meshOver(send, this.#gathers.gather);
+    const mesh = meshOver(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
     const options = { ...(operation.options as object), idempotencyKey: id, signal };
     return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
   }
@@ -192,7 +190,8 @@ export class MeshService implements HandlerMesh {
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
     const options = { ...this.#options, attest: accounts.attest.bind(accounts) };
-    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, (id, spend) => accounts.spend(id, spend));
+    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts);
+    accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();
       return node;

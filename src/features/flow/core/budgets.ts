@@ -28,11 +28,14 @@ export interface Spend {
   readonly usd?: number;
 }
 
-/** Work that was done outside a handler. `key` is that of the item that pays, which need not exist. `entry` is for the ledger. */
+/**
+ * Work that was done outside a handler. `key` is that of the item that pays, which need not exist. `entry` is for the ledger. The answer
+ * names a budget that `spend` exceeds, or without `spend` one that is exhausted; otherwise it is null.
+ */
 export interface Charge {
   readonly key: string;
   readonly spend?: Required<Spend>;
-  readonly entry: unknown;
+  readonly entry?: unknown;
   /** Names a blob, which is then kept for as long as the journal has this input. */
   readonly blob?: unknown;
 }
@@ -42,7 +45,7 @@ export const ChargeIntent: Contract<Charge> = defineContract(
   Type.Object({
     key: Type.String(),
     spend: Type.Optional(Type.Object({ tokens: Type.Number(), usd: Type.Number() })),
-    entry: Type.Unknown(),
+    entry: Type.Optional(Type.Unknown()),
     blob: Type.Optional(Type.Unknown()),
   }),
 );
@@ -100,6 +103,7 @@ export interface SharedBudgets {
 }
 
 export const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
+const NO_SHORTAGE = { renewsAt: null, isWhole: false };
 const EMPTY: Account = { limit: null, total: ZERO, window: ZERO, at: 0, exhausted: false, resumesAt: null };
 
 export class Budgets {
@@ -187,11 +191,33 @@ export class Budgets {
       return hasRoom(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(who, now, out, wanted);
     };
     if (!fits(agent) || !fits(WHOLE)) return false;
-    if (reserve === undefined) return true;
-    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount & typeof shortage>();
-    this.#reservations.set(itemKey, held.set(at, { ...amountOf(wanted), ...shortage }));
-    this.#reserve(agent, amountOf(wanted), out);
+    if (reserve !== undefined) this.hold(agent, itemKey, at, wanted, out, shortage);
     return true;
+  }
+
+  /** Sets an amount aside without asking whether it fits. */
+  hold(
+    agent: string,
+    itemKey: string,
+    at: number,
+    amount: Spend,
+    out: Effects,
+    shortage: Omit<Reservation, 'usd'> = NO_SHORTAGE,
+  ): void {
+    const held = this.#reservations.get(itemKey) ?? new Map<number, Amount & typeof shortage>();
+    this.#reservations.set(itemKey, held.set(at, { ...amountOf(amount), ...shortage }));
+    this.#reserve(agent, amountOf(amount), out);
+  }
+
+  /** The agent or `WHOLE`, if its budget has nothing left or less than `wanted`. Reservations do not count. */
+  findShort(agent: string, wanted: Spend, now: Millis): string | undefined {
+    return [agent, WHOLE].find((who) => {
+      const account = this.#accounts.get(who);
+      if (account?.limit == null) return false;
+      const { reserved: _, ...status } =
+        this.#shared?.total(who, account.limit, now) ?? totalBudget([account], account.limit, now);
+      return !hasRoom(status, wanted);
+    });
   }
 
   /** Whether something is left of `leftUsd` beside the item's other reservations, and at least `wantedUsd`. */

@@ -170,6 +170,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       wasClosed,
     );
     work.restore(items, now, out);
+    for (const item of items) runs.reserveForCalls(item, out);
     work.items.flush(out);
     out.timer(EXPIRY, now); // also the first input, which starts the handlers
   }
@@ -303,7 +304,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === ChargeIntent.type) {
       const { key, spend, entry } = data as Charge;
-      out.audit({ kind: 'decision', body: entry as Json });
+      out.answer(this.#runs.findShortage(key, spend ?? {}, context.now));
+      if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
       if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend }, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;

@@ -5,7 +5,7 @@
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
 import { blobOf, type Contract, type Refusal } from '../../../core/protocol/index.ts';
-import type { Amount } from './budgets.ts';
+import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
@@ -19,6 +19,8 @@ const NO_TRIES: readonly Tried[] = [];
 
 /** The operation that waits for an item's result. */
 export interface Caller {
+  /** What the caller has set aside until the call ends. */
+  readonly reserve?: Spend;
   readonly key: string;
   readonly at: number;
   /** For a `callAll`: the position of this call in it. */

@@ -54,7 +54,7 @@ export function limitKeyOf({ key }: KeyLimit, { data, user }: FlowMessage): stri
 
 /** Its run has too little allowance for a step, and gets more only with its next permit. */
 export function awaitsAllowance({ record }: Item): boolean {
-  return record.wanted !== undefined && record.running;
+  return record.wanted !== undefined && (record.running || record.allowance !== undefined);
 }
 
 export class KeyLimits {

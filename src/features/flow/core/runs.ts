@@ -4,6 +4,7 @@ import {
   type Activity,
   type ColdEffects,
   type Context,
+  type Effects,
   type Outcome,
   packTrace,
   sampledIds,
@@ -13,7 +14,7 @@ import type { Refusal } from '../../../core/protocol/index.ts';
 import { nextRetry } from '../../../core/structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
-import { Budgets, type Spend } from './budgets.ts';
+import { amountOf, Budgets, type Spend } from './budgets.ts';
 import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
@@ -28,6 +29,7 @@ import { link, linkState } from './user-index.ts';
 import { applyWrite, discardStream } from './views.ts';
 import { inheritedBy, type Workload } from './workload.ts';
 import { userOf, userSession, withUser } from './users.ts';
+import { covers } from './key-budget.ts';
 
 /** What speaks against whoever was called; a halt or a policy does not. */
 const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -70,6 +72,7 @@ export class Runs {
     );
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
+    work.onReservedCallEnded = (item, at, out) => this.#release(item, at, out);
   }
 
   inherit(running: readonly Item[], wasClosed: boolean): void {
@@ -264,8 +267,9 @@ export class Runs {
     const [wasOpen, attempt] = [breaker.isOpen, item.failures + 1];
     this.budgets.release(key, undefined, out);
     this.#ended(item, outcome, context, out);
+    this.reserveForCalls(item, out);
     // A suspect starts again outside its queue, so it keeps its permit.
-    if (item.record.crashes === undefined) work.keyLimits.release(item, context.now, out);
+    if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
     if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
@@ -273,6 +277,35 @@ export class Runs {
     this.breakers.set(agent.name, { since: context.now, error });
     out.put(BREAKER_TABLE, agent.name, { since: context.now, error, message: item.id });
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
+  }
+
+  /** Reservations end with a run and with the process, but the members of a mesh spend while the handler waits. */
+  reserveForCalls(item: Item, out: Effects): void {
+    for (const { record } of this.#work.calls.openCallees(item.key)) {
+      const { at, reserve } = record.caller!;
+      if (reserve === undefined) continue;
+      this.budgets.hold(item.record.agent, item.key, at, reserve, out);
+      if (item.record.allowance !== undefined) (item.reserved ??= new Map()).set(at, amountOf(reserve));
+    }
+  }
+
+  /** Which limit of the item has nothing left, or less than `wanted`. Null if none. */
+  findShortage(key: string, wanted: Spend, now: Millis): string | null {
+    const agent = key.slice(0, key.indexOf('/'));
+    const who = this.budgets.findShort(agent, wanted, now);
+    if (who !== undefined) return `the budget of the ${who === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
+    const { allowance, spentUsd = 0 } = this.#work.items.get(key)?.record ?? {};
+    if (allowance !== undefined && !covers(allowance, amountOf(wanted)))
+      return `the budget of this key of the agent ${agent} is exhausted`;
+    const left = amountOf({ tokens: Infinity, usd: (this.#work.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
+    return covers(left, amountOf(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
+  }
+
+  /** Whether the item keeps its key's allowance while it waits. A gather that asks the item's own agent needs that permit. */
+  #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
+    const isPaid = ({ record }: Item): boolean =>
+      record.agent === MESH_AGENT && !this.#work.offers(agent, record.caller!.name!.replace('gather ', ''));
+    return allowance !== undefined && this.#work.calls.openCallees(key).some(isPaid);
   }
 
   #ended(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
@@ -363,7 +396,7 @@ export class Runs {
     return true;
   }
 
-  #release(item: Item, at: number, out: ColdEffects): void {
+  #release(item: Item, at: number, out: Effects): void {
     this.budgets.release(item.key, at, out);
     item.reserved?.delete(at);
   }

@@ -150,6 +150,7 @@ export type StepRequest =
       readonly isRepeated?: true;
       readonly type?: string;
       readonly to?: string;
+      readonly reserve?: Spend;
     })
   /** Asks for room in the budgets. The operation is paused if there is none. */
   | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })

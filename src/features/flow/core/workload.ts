@@ -100,6 +100,8 @@ export class Workload implements Lifecycle {
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
+  /** Called when an item no longer waits for a call that it has reserved for. */
+  onReservedCallEnded: (caller: Item, at: number, out: Effects) => void = () => {};
 
   constructor(options: FlowRoomOptions) {
     const { agents } = options;
@@ -385,7 +387,7 @@ export class Workload implements Lifecycle {
   /** Starts a `call` or `callAll` with the arguments that the caller has staged. */
   call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
-    const { at, kind, name, type = name, concurrency } = request;
+    const { at, kind, name, type = name, concurrency, reserve } = request;
     const operation = operationOf(request);
     const { correlation } = caller.record;
     const agent = request.to ?? this.offerers.get(type)![0]!;
@@ -417,7 +419,9 @@ export class Workload implements Lifecycle {
       const open = id === undefined ? undefined : this.items.get(`${agent}/${id}`);
       const callee = open ?? this.#add(agent, { id: id ?? context.nextId(), type, data, ...about }, now, out);
       callee.record.caller =
-        kind === 'call' ? { key: caller.key, at, ...(name !== type && { name }) } : { key: caller.key, at, index };
+        kind === 'call'
+          ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
+          : { key: caller.key, at, index };
       if (open === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
       if (open === undefined) callee.record.deferred = true;
       else this.recovery.adopt(open, context, out);
@@ -482,7 +486,7 @@ export class Workload implements Lifecycle {
   }
 
   #answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
-    const { key, at, index, name = callee.record.type } = callee.record.caller!;
+    const { key, at, index, reserve, name = callee.record.type } = callee.record.caller!;
     const caller = this.items.get(key)!;
     const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name };
     const { open } = this.calls.get(key, at)!;
@@ -493,12 +497,14 @@ export class Workload implements Lifecycle {
     if (index !== undefined) this.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
     if (open.size > 0) return void this.#startCall(caller, operation, context, out);
     this.calls.detach(key, at);
+    if (reserve !== undefined) this.onReservedCallEnded(caller, at, out);
     this.endOperation(caller, operation, index === undefined ? ending : {}, out);
   }
 
   #leave(caller: Item, callee: Item, out: Effects): void {
     const { record, id } = callee;
-    const { at, index = 0 } = record.caller!;
+    const { at, index = 0, reserve } = record.caller!;
+    if (reserve !== undefined) this.onReservedCallEnded(caller, at, out);
     record.caller = undefined;
     if (record.deferred === true) return;
     const { leftIn = [] } = caller.record;

@@ -86,7 +86,7 @@ export {
 } from './registry.ts';
 export { AGENTS_MAX, type Growth, mixOf, type Shape, SHAPE, Topology } from './topology.ts';
 export { Coordinator } from './members/coordinator.ts';
-export { meshHealth } from './members/health.ts';
+export { admissionRefusal, meshHealth } from './members/health.ts';
 export { MemberHost } from './members/host.ts';
 export type * from './members/machines.ts';
 export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';

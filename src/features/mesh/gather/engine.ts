@@ -23,6 +23,8 @@ export interface GatherPlan<R> {
   readonly accept: (answer: unknown, member: string) => R;
   /** Acts like the caller's signal. */
   readonly closed?: AbortSignal | undefined;
+  /** The result waits for this, which is called once the gather has ended. */
+  readonly recorded?: (() => Promise<void>) | undefined;
 }
 
 /** Never throws: every error rejects the gather. */
@@ -55,7 +57,9 @@ class GatherRun<R> {
   constructor(plan: GatherPlan<R>, options: GatherOptions<R>) {
     this.#plan = plan;
     this.#options = options;
-    this.result = this.#settle.promise;
+    const { recorded } = plan;
+    this.result =
+      recorded === undefined ? this.#settle.promise : this.#settle.promise.then((result) => recorded().then(() => result));
     this.#start().catch((error: unknown) => this.#reject(error));
   }
 
@@ -92,7 +96,12 @@ class GatherRun<R> {
       else
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
     }, timeoutMs);
-    const offering = await this.#plan.source(request, ended);
+    const { priority, approvedBy, members, labels } = this.#options;
+    const admission = { ...(approvedBy && { approvedBy }), ...(members && { members }), ...(labels && { labels }) };
+    const offering = await this.#plan.source(
+      priority === undefined ? request : { ...request, admission: { ...admission, priority } },
+      ended,
+    );
     if (ended.aborted) return;
     this.#targets = invite(request.type, offering, this.#options);
     const rule = ruleFor(this.#targets, this.#options);

@@ -29,6 +29,8 @@ export const GATHER_RULES: OptionRules<GatherOptions> = {
   hedge: (value, name) => (typeof value === 'boolean' ? null : aHedge(value, name)),
   members: is.listOf(is.text, 1),
   labels: is.recordOf(is.string),
+  priority: is.integer(0, 3),
+  approvedBy: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
 };
 

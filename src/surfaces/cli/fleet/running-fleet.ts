@@ -50,6 +50,7 @@ export async function withFleet(
     if (!(error instanceof SkeinError)) throw error;
     const { code, message: what } = error;
     if (USAGE_CODES.has(code)) throw failure('usage', what, next);
+    if (code === 'degraded') throw failure('policy', what, 'skein mesh status');
     if (code === 'over-budget') throw failure('policy', what, 'skein status');
     const isAway = code === 'not-running' || code === 'closed';
     const advice =

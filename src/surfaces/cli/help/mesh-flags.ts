@@ -53,17 +53,17 @@ const CALL: Flags = {
   timeout: { type: 'string', value: 'TIME', help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`' },
   member: { type: 'string', multiple: true, value: 'NAME', help: 'act, gather: only this member' },
   label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'act, gather: only members with this label' },
+  priority: {
+    ...DELIVERY['priority']!,
+    help: 'act, gather: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
+    default: 'ignore them',
+  },
 };
 
 const ACT: Flags = {
   at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
   window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
   margin: { type: 'string', value: 'TIME', help: 'act: time allowed for stalls after the decision', default: '100ms' },
-  priority: {
-    ...DELIVERY['priority']!,
-    help: 'act: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
-    default: 'ignore them',
-  },
   outcomes: {
     type: 'string',
     value: 'WHICH',
@@ -89,7 +89,7 @@ const GATHER: Flags = {
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
-  ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER })],
+  ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);
 
 export const MESH_FLAGS: Flags = {

@@ -15,8 +15,8 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
-/** The reasons that the fleet gives for a member that a halt or a policy stopped. */
-const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy /;
+/** The reasons that the fleet gives for a member that a halt, a policy or a budget stopped. */
+const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
 const REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 
 interface Call<Options> {

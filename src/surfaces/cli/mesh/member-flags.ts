@@ -34,7 +34,10 @@ export const QUORUM_WANTED = 'a share such as 95% or 0.95, or a whole number';
 /** By option: its flag, how to read the flag's text, and what to say if that gives null. */
 type Readers = Readonly<Record<string, readonly [flag: string, read: (text: string) => unknown, wanted: string]>>;
 
-const TIMEOUT: Readers = { timeoutMs: ['timeout', durationOf, 'a duration such as 500ms, 30s or 2m'] };
+const COMMON: Readers = {
+  priority: ['priority', (text) => (/^[0-3]$/.test(text) ? Number(text) : null), '0, 1, 2 or 3'],
+  timeoutMs: ['timeout', durationOf, 'a duration such as 500ms, 30s or 2m'],
+};
 
 export function actOptions(flags: Parsed, now: number): Outcome<ActOptions & CascadeOptions> {
   if (flags.text('strategy') !== null && flags.text('at') !== null)
@@ -44,12 +47,11 @@ export function actOptions(flags: Parsed, now: number): Outcome<ActOptions & Cas
     return typeof quorum === 'number' ? quorum : null;
   };
   return readOptions(flags, {
-    ...TIMEOUT,
+    ...COMMON,
     at: ['at', (text) => instantOf(text, now), 'a time such as 14:30, 14:30:05 or +30s'],
     quorum: ['quorum', share, 'a share such as 95%, 0.95 or 100%'],
     windowMs: ['window', (text) => durationOf(/^\d+$/.test(text) ? `${text}ms` : text), 'a duration such as 50ms'],
     marginMs: ['margin', durationOf, 'a duration such as 500ms'],
-    priority: ['priority', (text) => (/^[0-3]$/.test(text) ? Number(text) : null), '0, 1, 2 or 3'],
     outcomes: ['outcomes', (text) => (['all', 'exceptions'].includes(text) ? text : null), 'all or exceptions'],
     strategy: ['strategy', (text) => text.replace('_', '-'), ''],
     idempotencyKey: ['key', (text) => text, ''],
@@ -59,7 +61,7 @@ export function actOptions(flags: Parsed, now: number): Outcome<ActOptions & Cas
 export function gatherOptions(flags: Parsed): Outcome<GatherOptions> {
   const field = (name: string) => (answer: unknown) => new Map(Object.entries(answer ?? {})).get(name);
   const options = readOptions<GatherOptions>(flags, {
-    ...TIMEOUT,
+    ...COMMON,
     quorum: ['quorum', quorumOf, QUORUM_WANTED],
     agreeOn: ['agree-on', (name) => (name === '.' ? (answer: unknown) => answer : field(name)), ''],
   });

@@ -1,4 +1,4 @@
-/** The members of a fleet's mesh: listing them, coordinated actions and scatter-gather. */
+/** The members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
 import { meshOf } from '../../../features/fleet/client.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ContractName, IDEMPOTENCY, InFleet, keyOf, typeIn } from '../fleet-requests.ts';
@@ -13,11 +13,14 @@ const REQUEST = {
   data: Type.Unknown(),
   members: Type.Optional(Names),
   labels: Type.Optional(Labels),
+  priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
   timeoutMs: Type.Optional(Type.Integer({ minimum: 1, maximum: 300_000 })),
 };
 const Share = Type.Number({ exclusiveMinimum: 0, maximum: 1 });
 const [Count, Measure, Ms] = [Type.Integer(), Type.Union([Type.Number(), Type.Null()]), Type.Optional(Type.Number())];
 const CircuitState = Type.Enum(['closed', 'open', 'half-open']);
+const Changed = Type.Object({ members: Names }, { description: 'The members whose state has changed' });
+const Targets = Type.Array(Type.String(), { minItems: 1, description: 'Names of members, agents, clusters or sectors' });
 const REPLY = { member: Type.String(), node: Node, latencyMs: Type.Number() };
 const Answer = Type.Object(
   { ...REPLY, ok: Type.Literal(true), value: Type.Unknown(), hedged: Type.Boolean() },
@@ -62,6 +65,72 @@ export const MEMBER_ROUTES: readonly Route[] = [
       paginate(await meshOf(await context.fleet(params.fleet)).members(), query, ({ name }) => [name]),
   }),
   route({
+    id: 'getMeshHealth',
+    method: 'GET',
+    path: '/fleets/:fleet/mesh',
+    summary: "Read the mode, sectors and conflicts of a fleet's mesh",
+    role: 'viewer',
+    params: InFleet,
+    live: 2000,
+    response: Type.Object({
+      mode: Type.String(),
+      members: Count,
+      active: Count,
+      breaker: CircuitState,
+      sectors: Type.Array(
+        Type.Object({
+          name: Type.String(),
+          reachable: Type.Boolean(),
+          members: Count,
+          active: Count,
+          quarantined: Count,
+          lost: Count,
+          clusters: Count,
+          breaker: CircuitState,
+          trippedClusters: Names,
+        }),
+      ),
+      conflicts: Type.Array(
+        Type.Object({
+          member: Type.String(),
+          sector: Type.String(),
+          type: Type.String(),
+          detail: Type.String(),
+          operation: Type.String(),
+          at: Type.Number(),
+          priority: Count,
+        }),
+      ),
+    }),
+    handle: async ({ context, params }) => meshOf(await context.fleet(params.fleet)).status(),
+  }),
+  route({
+    id: 'quarantineMembers',
+    method: 'POST',
+    path: '/fleets/:fleet/mesh/quarantine',
+    summary: 'Keep members out of new actions and gathers',
+    role: 'operator',
+    params: InFleet,
+    body: Type.Object({ members: Targets }, closed),
+    response: Changed,
+    handle: async ({ context, params, body }) => ({
+      members: await meshOf(await context.fleet(params.fleet)).quarantine(body.members),
+    }),
+  }),
+  route({
+    id: 'healMembers',
+    method: 'POST',
+    path: '/fleets/:fleet/mesh/heal',
+    summary: 'End the quarantine of members, or of all, and close their breakers',
+    role: 'operator',
+    params: InFleet,
+    body: Type.Object({ members: Type.Optional(Targets) }, closed),
+    response: Changed,
+    handle: async ({ context, params, body }) => ({
+      members: await meshOf(await context.fleet(params.fleet)).heal(body.members),
+    }),
+  }),
+  route({
     id: 'act',
     method: 'POST',
     path: '/fleets/:fleet/actions',
@@ -76,7 +145,6 @@ export const MEMBER_ROUTES: readonly Route[] = [
         quorum: Type.Optional(Share),
         at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
-        priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
         outcomes: Type.Optional(Type.Enum(['all', 'exceptions'])),
       },
       closed,

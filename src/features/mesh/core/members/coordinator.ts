@@ -87,6 +87,18 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return this.#sector.store.stored(input.error, now);
       case 'act':
         return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
+      case 'stop':
+        for (const { id, via } of this.#runs.values())
+          if (id === input.id) via?.send({ type: 'cancel', id, reason: input.reason });
+        return;
+      case 'answered': {
+        const { roster, emit } = this.#sector;
+        const calls = input.calls.flatMap(({ name, isFault }) =>
+          roster.select({ members: [name] }).map(({ cluster }) => ({ cluster, isFault })),
+        );
+        const names = roster.clusters.record(calls, now);
+        return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
+      }
       case 'cancel':
         this.#remote?.requests.cancel(input.id);
         return this.#local?.requests.cancel(input.id);

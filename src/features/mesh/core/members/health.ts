@@ -15,7 +15,11 @@ export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, '
 }
 
 /** Why the operation may not start, or null. An operation without a priority always may. */
-export function admissionRefusal(request: ActRequest, invited: number, sectors: readonly SectorCounts[]): string | null {
+export function admissionRefusal(
+  request: Pick<ActRequest, 'priority' | 'approvedBy' | 'members' | 'labels'>,
+  invited: number,
+  sectors: readonly SectorCounts[],
+): string | null {
   const { priority, approvedBy = null, members, labels = {} } = request;
   if (priority === undefined) return null;
   const { mode, breaker } = meshHealth(sectors);

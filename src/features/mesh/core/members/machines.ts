@@ -117,6 +117,10 @@ export type CoordinatorInput =
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
   | { readonly type: 'cancel'; readonly id: string }
+  /** Aborts an undecided operation that has members here, whoever started it. */
+  | { readonly type: 'stop'; readonly id: string; readonly reason: string }
+  /** The calls of a gather, for the breakers. */
+  | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
   /** Without a root, it covers only this sector. */
   | SurveyRequest
   | StoreInput;

@@ -134,7 +134,7 @@ export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 /** `query` numbers a question on its link. A long list is sent in several messages, before the one that ends it. */
 export type SectorToRoot =
   | { readonly type: 'act'; readonly request: ActRequest }
-  | { readonly type: 'cancel'; readonly id: string }
+  | { readonly type: 'cancel'; readonly id: string; readonly reason?: string }
   | SurveyRequest
   | (SurveyAnswer & { readonly isLast: boolean })
   | { readonly type: 'unfinished'; readonly id: string; readonly run: string }

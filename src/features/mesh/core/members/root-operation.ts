@@ -70,7 +70,7 @@ export class RootOperation {
   #begin: BeginRecord | undefined;
   #decision: DecisionRecord | undefined;
   #ballot: Ballot | undefined;
-  #isCancelled = false;
+  #cancelReason: string | undefined;
   /** Why the operation is aborted before any member prepares. */
   #refusal: string | null = null;
   /** The answer of each node that was asked to resume. */
@@ -92,8 +92,8 @@ export class RootOperation {
     this.#asked ??= { request, digest, at: now };
   }
 
-  cancel(): void {
-    this.#isCancelled = true;
+  cancel(reason = 'the caller cancelled it'): void {
+    this.#cancelReason ??= reason;
   }
 
   noteUnfinished(node: string, run: string): void {
@@ -313,7 +313,7 @@ export class RootOperation {
 
   #verdict(now: number): DecisionRecord | null {
     const { absent } = this.#begin!;
-    if (this.#isCancelled) return this.#abort('the caller cancelled it');
+    if (this.#cancelReason !== undefined) return this.#abort(this.#cancelReason);
     const count = { invited: absent.length, prepared: 0, pending: 0 };
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;

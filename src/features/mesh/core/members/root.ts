@@ -125,7 +125,7 @@ export class Root implements Machine<RootInput, RootEffect> {
       case 'act':
         return this.#operation(message.request.id, now).ask(node, message.request, now);
       case 'cancel':
-        return this.#operations.get(message.id)?.cancel();
+        return this.#operations.get(message.id)?.cancel(message.reason);
       case 'unfinished':
         return this.#operation(message.id, now).noteUnfinished(node, message.run);
       case 'census':

@@ -1,0 +1,52 @@
+/** The joined members of this node in one gather, under its circuit breakers and its budgets. */
+import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
+import { invite } from '../../mesh/gather/options.ts';
+import type { MeshAccounts } from './accounts.ts';
+import type { AnsweredCall, Answerers } from './answerers.ts';
+import { acceptAnswer } from './gather-method.ts';
+import type { MeshHealth } from '../../mesh/core/index.ts';
+
+export async function joinedTargets(
+  joined: Answerers,
+  accounts: MeshAccounts,
+  { id, type, data, admission }: GatherRequest,
+  contract: Contract | undefined,
+  ended: AbortSignal,
+): Promise<GatherTarget[]> {
+  const members = (await joined.list(type, {})).filter(
+    ({ state, breaker, role }) =>
+      state === 'up' && (admission === undefined || breaker === 'closed' || (breaker === 'half-open' && role === 'lead')),
+  );
+  const calls: AnsweredCall[] | undefined = admission && [];
+  if (calls !== undefined) ended.addEventListener('abort', () => calls.length > 0 && joined.record(calls));
+  let refusal: (() => string | null) | undefined;
+  return members.map((member) => ({
+    name: member.name,
+    node: member.node,
+    labels: member.labels,
+    idempotent: member.idempotent,
+    async call(signal) {
+      const reason = (refusal ??= accounts.watch(id, ended))();
+      if (reason !== null) throw new Error(reason);
+      try {
+        return acceptAnswer(await joined.call(member, type, data as Json, { id, signal, calls }), member.name, contract);
+      } finally {
+        await accounts.reports.pending(id);
+      }
+    },
+  }));
+}
+
+/** @throws SkeinError with the code `degraded` if the mesh would refuse an action with this priority. */
+export async function checkAdmission(
+  { type, admission = {} }: GatherRequest,
+  offering: readonly GatherTarget[],
+  { sectors }: MeshHealth,
+): Promise<void> {
+  const { admissionRefusal } = await import('../../mesh/core/index.ts');
+  const refusal =
+    admissionRefusal(admission, 0, sectors) ?? admissionRefusal(admission, invite(type, offering, admission).length, sectors);
+  if (refusal !== null) throw new SkeinError('degraded', `the gather ${type} was not started, because ${refusal}`);
+}

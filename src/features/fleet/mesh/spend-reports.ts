@@ -1,0 +1,84 @@
+/** The `spend` reports of one member host. Those of one operation in one turn of the event loop share a commit. */
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ActionHandlers } from '../../flow/actions.ts';
+import type { Spend } from '../../flow/core/index.ts';
+import { unlessAborted } from '../abort.ts';
+
+const AMOUNT_MAX = 1e15;
+
+/** What members have spent for the operation `id`. A repeated `key` counts once. */
+export interface SpendBatch {
+  readonly id: string;
+  readonly key: string;
+  tokens: number;
+  usd: number;
+}
+
+export class SpendReports {
+  readonly #write: (batch: SpendBatch) => Promise<unknown>;
+  readonly #unsent = new Map<string, SpendBatch>();
+  readonly #pending = new Map<string, Promise<unknown>>();
+
+  /** `write` resolves once the batch is durable, and never rejects. */
+  constructor(write: (batch: SpendBatch) => Promise<unknown>) {
+    this.#write = write;
+  }
+
+  readonly add = (id: string, { tokens, usd }: Required<Spend>): void => {
+    const open = this.#unsent.get(id);
+    if (open !== undefined && Math.max(open.tokens + tokens, open.usd + usd) <= AMOUNT_MAX)
+      return void Object.assign(open, { tokens: open.tokens + tokens, usd: open.usd + usd });
+    const batch = { id, key: randomUUID(), tokens, usd };
+    this.#unsent.set(id, batch);
+    this.track(
+      id,
+      nextTurn().then(() => (this.#unsent.delete(id), this.#write(batch))),
+    );
+  };
+
+  get hasUnsent(): boolean {
+    return this.#unsent.size > 0;
+  }
+
+  track(id: string, writing: Promise<unknown>): void {
+    const all: Promise<unknown> = Promise.all([this.#pending.get(id), writing]).then(
+      () => this.#pending.get(id) === all && this.#pending.delete(id),
+    );
+    this.#pending.set(id, all);
+  }
+
+  /** Resolves when the operation's reports so far are durable. Undefined if they are already. */
+  pending(id: string): Promise<unknown> | undefined {
+    return this.#pending.get(id);
+  }
+
+  idle(): Promise<unknown> {
+    return Promise.all(this.#pending.values());
+  }
+
+  /** Makes `prepare` and `commit` end only once what they have spent is durable, so that no vote or outcome outlives its cost. */
+  awaitedBy(handlers: ActionHandlers): ActionHandlers {
+    return {
+      prepare: (payload, ctx) => this.#call(() => handlers.prepare?.(payload, ctx), ctx.idempotencyKey, ctx),
+      commit: (payload, prepared, ctx) => this.#call(() => handlers.commit(payload, prepared, ctx), ctx.idempotencyKey),
+      abort: (payload, prepared, ctx) => handlers.abort?.(payload, prepared, ctx),
+    };
+  }
+
+  /** A member must be able to abort while its fleet is down, so the signal of `until` ends the wait. */
+  #call(run: () => unknown, id: string, until?: { readonly signal: AbortSignal }): unknown {
+    let value: unknown;
+    try {
+      value = run();
+    } catch (error) {
+      if (!this.#pending.has(id)) throw error;
+      value = Promise.reject(error);
+    }
+    if (typeof (value as Partial<PromiseLike<unknown>> | null)?.then !== 'function' && !this.#pending.has(id)) return value;
+    return Promise.resolve(value).finally(() => {
+      const pending = this.#pending.get(id);
+      return pending && unlessAborted(pending, until?.signal).catch(() => {});
+    });
+  }
+}

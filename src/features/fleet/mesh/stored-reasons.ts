@@ -1,0 +1,21 @@
+/** A member's error may quote a user, and an erasure does not reach the store of operations. So only the handler's step log keeps it. */
+import { isDeepStrictEqual } from 'node:util';
+import type { OperationRecords } from '../../mesh/core/index.ts';
+import { operationCaller } from '../names.ts';
+
+const WITHHELD = 'the reason was not stored, because it may quote a user';
+
+/** Stores the records of a handler's operation without its members' own reasons. The caller that waits still gets them. */
+export async function storeWithoutReasons(
+  id: string,
+  records: OperationRecords,
+  store: (records: OperationRecords) => Promise<OperationRecords>,
+): Promise<OperationRecords> {
+  const { result } = records;
+  if (result === undefined || operationCaller(id) === null) return store(records);
+  const members = result.members.map((one) =>
+    (one.reason ?? result.reason) === result.reason ? one : { ...one, reason: WITHHELD },
+  );
+  const stored = await store({ ...records, result: { ...result, members } });
+  return isDeepStrictEqual(stored.result, JSON.parse(JSON.stringify({ ...result, members }))) ? { ...stored, result } : stored;
+}
