@@ -128,7 +128,7 @@ export interface CascadeResult {
   readonly phases: readonly CascadePhase[];
   /** The names of the selected members that no phase lists, as after a wave has stopped. */
   readonly skipped: readonly string[];
-  /** Which budget kept the next phase of a `ctx.cascade` from starting, if any did. */
+  /** Which budget kept the next phase from starting, if any did. */
   readonly overBudget?: string;
 }
 

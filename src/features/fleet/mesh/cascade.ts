@@ -68,21 +68,35 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   const phases: CascadePhase[] = [];
   // The members of a node that did not report are not listed, and may have committed.
   const uncertain = new Set<string>();
+  const stopped = (overBudget: string): CascadeResult => ({
+    completed: false,
+    phases,
+    skipped: left.map(({ name }) => name),
+    overBudget,
+  });
+  // Rejecting would hide the phases that have committed.
+  const unlessOverBudget = (error: unknown): null => {
+    if (phases.length > 0 && error instanceof SkeinError && error.code === 'over-budget') return null;
+    throw error;
+  };
   for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
     const members = [...new Set(pick(left.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
     if (index <= last ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > last && phases.length > 0 ? await mesh.findExhausted?.() : null;
-    if (overBudget != null) return { completed: false, phases, skipped: left.map((member) => member.name), overBudget };
+    if (overBudget != null) return stopped(overBudget);
     const quorum = shared.quorum ?? own.quorum;
     // oxlint-disable-next-line no-await-in-loop -- one phase after the other
-    const result = await mesh.act({
-      ...own,
-      ...shared,
-      quorum,
-      members: members.length > 0 ? members : [key],
-      idempotencyKey: ids[index]!,
-    });
+    const result = await mesh
+      .act({
+        ...own,
+        ...shared,
+        quorum,
+        members: members.length > 0 ? members : [key],
+        idempotencyKey: ids[index]!,
+      })
+      .catch(unlessOverBudget);
+    if (result === null) return stopped('the budget of the fleet is exhausted');
     const reached = result.decision === 'commit' && result.counts.committed >= countOf(quorum, result.counts.invited);
     phases.push({ name, reached, result });
     const listed = new Set(result.members.map((member) => member.name));

@@ -48,7 +48,11 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
       emit(surface, json, { schema: 'skein.mesh-cascade.v1', fleet: connection.fleet.name, ...result }, (style) =>
         cascadeLines(result, style),
       );
-      return result.completed ? 0 : result.phases.some((phase) => wasVetoed(phase.result)) ? 3 : 1;
+      return result.completed
+        ? 0
+        : result.overBudget !== undefined || result.phases.some((phase) => wasVetoed(phase.result))
+          ? 3
+          : 1;
     }
     const { invited, committed, quarantined } = result.counts;
     if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`);
@@ -127,13 +131,15 @@ function wasVetoed({ reason: why, members }: ActResult): boolean {
   return REFUSAL.test(why) || members.some(({ reason = '' }) => VETO.test(reason));
 }
 
-function cascadeLines({ phases, skipped }: CascadeResult, style: Style): string[] {
+function cascadeLines({ phases, skipped, overBudget }: CascadeResult, style: Style): string[] {
   return [
     ...phases.flatMap(({ name, reached, result }) => [
       `${name}${reached ? '' : ': quorum missed'}`,
       ...actLines(result, style).map((line) => `  ${line}`),
     ]),
-    ...(skipped.length === 0 ? [] : [style.paint('alarm', `${plural(skipped.length, 'member')} skipped`)]),
+    ...(skipped.length === 0
+      ? []
+      : [style.paint('alarm', `${plural(skipped.length, 'member')} skipped${overBudget ? `: ${overBudget}` : ''}`)]),
   ];
 }
 

@@ -1,16 +1,28 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { fleet } from '../../../../src/index.ts';
+import { agent, fleet } from '../../../../src/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
-import { filesWith } from '../erasure.ts';
+import { cli, filesWith } from '../erasure.ts';
 import { accountingTests } from '../mesh/accounting.ts';
-import { idle, joined, lineClient, PATIENT, Vote } from '../mesh/meshes.ts';
+import { idle, joined, lineClient, PATIENT, Switch, Vote } from '../mesh/meshes.ts';
 import { embeddedPlace } from '../places.ts';
 
 accountingTests(() => {
   const place = embeddedPlace();
   return { ...place, holders: (mark) => filesWith(place.home, mark) };
+});
+
+it('a cascade that runs out of budget reports the phases that ran', async () => {
+  const place = embeddedPlace();
+  const gateway = agent('gateway', { actions: [Switch], instances: 3 }, { commit: (_, __, { spend }) => spend({ usd: 2 }) });
+  await place.open(fleet({ name: 'shop', agents: [gateway], budget: { usd: 1 } }));
+  const result = await cli(place, 'mesh', 'act', 'switch', '{"version":1}', '--strategy', 'wave', '--margin', '2s');
+  expect(result).toMatchObject({ completed: false, phases: { length: 1 }, skipped: { length: 2 } });
+  // A stalled member misses the target time, and spends nothing.
+  expect(result).toMatchObject(
+    result.phases[0].reached ? { code: 3, overBudget: 'the budget of the fleet is exhausted' } : { code: 1 },
+  );
 });
 
 it('a kill loses neither what a joined member has spent nor the entries of gathers', async () => {

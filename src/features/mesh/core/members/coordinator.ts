@@ -97,6 +97,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           roster.select({ members: [name] }).map(({ cluster }) => ({ cluster, isFault })),
         );
         const names = roster.clusters.record(calls, now);
+        this.#sector.store.touch();
         return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
       }
       case 'cancel':
