@@ -114,9 +114,9 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
   );
   return [
     style.paint('strong', `fleet ${fleet}: ${plural(members.length, 'member')}, ${quarantined.length} quarantined`),
+    ...healthLines(health).map((line) => style.paint('alarm', clean(line))),
     ...(rows.length === 0 ? [] : table(style, cells, [6])),
     ...(members.length > shown.length ? [`  and ${members.length - shown.length} more; --json lists all`] : []),
-    ...healthLines(health).map((line) => style.paint('alarm', clean(line))),
     ...(quarantined.length === 0 ? [] : [`${style.paint('dim', 'next:')}  skein heal ${clean(quarantined[0]!.name)}`]),
   ];
 }

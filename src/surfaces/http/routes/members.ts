@@ -88,6 +88,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
           clusters: Count,
           breaker: CircuitState,
           trippedClusters: Names,
+          absent: Type.Optional(Names),
+          storeError: Type.Optional(Type.String()),
         }),
       ),
       conflicts: Type.Array(

@@ -25,6 +25,14 @@ it('a cascade that runs out of budget reports the phases that ran', async () => 
   );
 });
 
+it('a gather in a halted fleet does not wait for the ledger', async () => {
+  const place = embeddedPlace();
+  const app = await place.open(fleet({ name: 'shop', agents: [idle] }));
+  await joined(app, { members: ['far'], offers: [Vote], answer: () => 'yes' });
+  await cli(place, 'halt');
+  expect((await app.mesh.gather(Vote, {})).failures).toMatchObject([{ error: 'global is HALTED' }]);
+});
+
 it('a kill loses neither what a joined member has spent nor the entries of gathers', async () => {
   const place = embeddedPlace();
   const kill = await place.up(`import { agent, defineContract, fleet, Type } from 'skein/fleet';
