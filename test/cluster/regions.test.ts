@@ -7,6 +7,7 @@ import { explainInCluster, pruneCluster } from '../../src/operations/ledger/clus
 import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
+import { shard } from '../../src/shards.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const MARKER = 'zanzibarquokka';
@@ -83,6 +84,50 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     const [cluster, eu] = await Promise.all([servers.create({ partitions: 3, ...settings }), servers.postgres.createDatabase()]);
     return { cluster, eu, inEu: { labels: EU, regionStores: { eu } } };
   };
+
+  it('keeps the requests for its shards, and refuses shards that would take them elsewhere', async () => {
+    const { cluster, eu, inEu } = await create({ leaseMs: 60_000, partitions: 5 });
+    const request = Type.Object({ region: Type.Optional(Type.String()), key: Type.Optional(Type.String()), text: Type.String() });
+    const [Fix, Audit] = ['fix', 'audit'].map((name) => defineContract(name, request, { orderingKey: 'key' }));
+    const work = ({ key, text }, ctx) => {
+      if (key === 'fail' && ctx.runtime.name === 'eu') throw new Error(text);
+      return `${ctx.runtime.name} ${text}`;
+    };
+    const agents = [
+      shard('us', { offers: [Fix], kind: 'geographic', scope: US }, work),
+      shard('eu', { offers: [Fix, Audit], kind: 'geographic', scope: EU, maxAttempts: 1 }, work),
+      shard('spare', { offers: [Fix], kind: 'replica', scope: EU, placement: EU }, work),
+      agent('desk', { offers: [Case], placement: EU }, (data, ctx) =>
+        ctx.callAll(
+          Fix,
+          [
+            { ...data, ...EU },
+            { ...data, ...EU },
+          ],
+          { concurrency: 1 },
+        ),
+      ),
+    ];
+    const us = await cluster.open(clinic({ agents }), { node: 'us', labels: US });
+    const paris = await cluster.open(clinic({ agents }), inEu);
+    await cluster.balanced(2);
+    const text = MARKER;
+    expect(await us.call(Fix, { ...EU, text: text + LARGE })).toContain(text + LARGE);
+    expect(await us.call(Fix, { ...EU, key: 'fail', text }, 'once')).toBe(`spare ${text}`);
+    await us.send(Audit, { key: 'a', text }, { id: 'audit-1' });
+    expect(await us.result('audit-1')).toBe(`eu ${text}`);
+    expect(await us.call(Case, { key: 'a', text })).toHaveLength(2);
+    expect(await paris.call(Fix, { ...US, text: 'hello' })).toBe('us hello');
+    expect(await us.call(Fix, { text: 'anywhere' })).toContain('anywhere');
+    await expect(us.call(Fix, { region: 'constructor', text: '' })).rejects.toThrow('no shard takes');
+    await Promise.all([us.close(), paris.close()]);
+    expect(await tablesWithMarker(eu)).toContain('journal');
+    expect([await tablesWithMarker(cluster.store), filesWithMarker(cluster.homeOf('us'))]).toEqual([[], []]);
+
+    const leaking = clinic({ agents: [...agents, shard('anywhere', { offers: [Fix] }, work)] });
+    for (const node of [inEu, { labels: US }])
+      await expect(cluster.open(leaking, node)).rejects.toThrow(/region eu has its own database.*shard anywhere/);
+  });
 
   it('keeps all data of its agents, through the loss of a node with its disk', async () => {
     const { cluster, eu, inEu } = await create({ leaseMs: 3000 });

@@ -193,6 +193,8 @@ export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
   /** Called on the first shard of a fleet. Returns the agents to add, and throws if the given ones do not fit together. */
   companions(fleet: string, agents: readonly Agent[]): Agent[];
+  /** Throws if requests would leave one of these regions, which have databases of their own. */
+  checkResidency(agents: readonly Agent[], regions: readonly string[]): void;
   broker(fleet: string, agents: readonly Agent[], services: FleetServices): Agent;
 }
 

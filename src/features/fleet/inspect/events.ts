@@ -258,7 +258,8 @@ export class Timeline {
     // A handler that returns fails all the same if it emitted something invalid.
     if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed')
       Object.assign(attempt, { status: 'failed', detail: text('detail') });
-    if ('gave_up' in body)
+    const isDeadLetter = 'gave_up' in body && !('handed_back' in body);
+    if (isDeadLetter)
       this.#addEntry(fact, {
         kind: 'dead-letter',
         name: text('took'),
@@ -267,8 +268,8 @@ export class Timeline {
         detail: text('detail'),
         usage,
       });
-    if ('gave_up' in body && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
-    if ('gave_up' in body) this.#gaveUp.add(nameOf(fact, text('took')));
+    if (isDeadLetter && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
+    if (isDeadLetter) this.#gaveUp.add(nameOf(fact, text('took')));
     const input = 'sent_by' in body ? this.#events.find(({ id }) => id === about.message) : undefined;
     if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
     if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...about, status: 'cancelled', detail: by });

@@ -4,7 +4,7 @@
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, receivedTypes, spread } from '../../flow/core/index.ts';
+import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, placedWith, receivedTypes, spread } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { keyOfName } from '../../flow/client.ts';
 import { decodeError } from '../wire.ts';
@@ -66,7 +66,8 @@ export class Sender {
       .get(input.type)!
       .filter((agent) =>
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
-      );
+      )
+      .map((agent) => ({ name: placedWith(agent, input.type, input.value) ?? agent.name, order: agent.order }));
     const key = orderingKeyOf(contract, input.value);
     // A chosen id must be found without its message, so it decides where the message enters, and that partition recognises it again.
     const name =

@@ -1,7 +1,7 @@
 /** One round of a negotiation: which shards bid for a request, and in what order they rank. */
-import { getField, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { messageOf } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/flag.ts';
-import type { FlowMessage } from '../../flow/core/index.ts';
+import { type FlowMessage, labelOf } from '../../flow/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
@@ -21,12 +21,6 @@ export interface Round {
   readonly paused: Readonly<Record<string, string>>;
   /** By shard: why it does not bid. */
   readonly declined: Readonly<Record<string, string>>;
-}
-
-/** The field of a request as a label, if it has one. */
-export function labelOf(data: Json, name: string): string | undefined {
-  const value = getField(data, name);
-  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
 }
 
 export function collectBids(shards: readonly ShardAgent[], tender: Tender, conditions: Conditions): Round {

@@ -3,13 +3,14 @@
  * step and the call is durable, so a request has one shard at a time whichever node fails.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { BROKER_AGENT } from '../../flow/core/index.ts';
+import { BROKER_AGENT, labelOf } from '../../flow/core/index.ts';
 import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import type { AddressedContract } from '../../flow/operations.ts';
 import { keyOf, valueFor } from '../flags/read.ts';
 import type { FleetServices } from '../types.ts';
-import { collectBids, labelOf, type Round } from './bids.ts';
+import { collectBids, type Round } from './bids.ts';
 import { INCIDENT_AGENT } from './incidents.ts';
+import { regionsOf } from './regions.ts';
 import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
@@ -34,7 +35,7 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
   const byType = shardsByType(agents);
   const market = { fleet, plans: agents.map(({ plan }) => plan), services, awards: recentAwards(services.shards ?? services) };
   const offers = [...byType].map(([type, [first]]) => first!.offers.find((one) => one.type === type)!);
-  return agent(BROKER_AGENT, { offers, concurrency: 64, maxAttempts: 20, breaker: false }, async (request, ctx) => {
+  const broker = agent(BROKER_AGENT, { offers, concurrency: 64, maxAttempts: 20, breaker: false }, async (request, ctx) => {
     const contract = offers.find(({ type }) => type === ctx.message.type)!;
     for (let shards = byType.get(contract.type)!; ;) {
       const { bids, paused } = await negotiate(shards, market, ctx);
@@ -50,6 +51,8 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
       }
     }
   });
+  const regions = Object.fromEntries([...byType].map(([type, shards]) => [type, regionsOf(shards)]));
+  return { ...broker, plan: { ...broker.plan, regions } };
 }
 
 /** Waits while every shard that wants the request is paused. The steps are the same for any shards, so a deployment can change those. */

@@ -6,6 +6,7 @@ import { aFlag } from '../../flow/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';
+import { checkResidency } from './regions.ts';
 import type { Contracts, FleetShardOptions, Goals, ShardAgent } from './types.ts';
 
 const LABELS_MAX = 7; // `rankBids` compares eight, of which one is the incident
@@ -55,9 +56,19 @@ export function shard(
   const base = agent(name, { ...others, ...placed }, handler, release);
   const defined: ShardAgent = {
     ...base,
-    plan: { ...base.plan, isShard: true, ...(maxCostUsd !== undefined && { maxCostUsd }) },
+    plan: {
+      ...base.plan,
+      isShard: true,
+      profile: { kind, scope: { ...scope } },
+      ...(maxCostUsd !== undefined && { maxCostUsd }),
+    },
     terms: { kind, scope: { ...scope }, goals: { ...goals }, bid },
-    shard: { goals: Object.values(goals), companions, broker: brokerAgent },
+    shard: {
+      goals: Object.values(goals),
+      companions,
+      broker: brokerAgent,
+      checkResidency: (agents, regions) => checkResidency(shardsByType(agents), regions),
+    },
   };
   return defined;
 }

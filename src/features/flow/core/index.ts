@@ -60,7 +60,7 @@ export {
   offerersOf,
   ADDRESSED_PREFIX,
 } from './plan.ts';
-export { destinationOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, spread } from './layout.ts';
+export { destinationOf, labelOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, placedWith, spread } from './layout.ts';
 export type { SharedLimits } from './line.ts';
 export type { PartitionOptions } from './partition.ts';
 export { burstOf, RATE_TABLE, type RateLimit } from './rate.ts';

@@ -136,6 +136,8 @@ export class ItemRecord {
   declare user?: string | undefined;
   /** It is in no queue before `from`. `date`: that time on the wall clock. `since`: it is debounced, in a burst that began then. */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
+  /** Of a call: the agent whose placement applies to it, if that is not its own. */
+  declare placedWith?: string | undefined;
   /** The hash of its key under its agent's `perKey` limits. */
   declare limitKey?: string | undefined;
   declare permit?: 'asked' | 'granted' | undefined;

@@ -36,6 +36,18 @@ export function ownerOf(layout: Layout, agent: Receiver, orderingKey: string | u
   return key === undefined ? undefined : spread(layout, agent, key);
 }
 
+/** The agent in whose partitions the broker of the shards handles a request, so that it stays in its region. */
+export function placedWith({ regions }: FlowAgent, type: string, data: Json): string | undefined {
+  const known = regions?.[type];
+  return known?.find(([region]) => known.length === 1 || region === labelOf(data, 'region'))?.[1];
+}
+
+/** The field of a request as a label, if it has one. */
+export function labelOf(data: Json, name: string): string | undefined {
+  const value = getField(data, name);
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
+}
+
 /** One of the agent's partitions, evenly by `text`. */
 export function spread({ common, placed }: Layout, { name }: Receiver, text: string): number {
   const partitions = placed.get(name) ?? common;

@@ -33,6 +33,10 @@ export interface FlowAgent {
   readonly isMetered?: true;
   /** What it offers reaches it only through `BROKER_AGENT`, or addressed by name. */
   readonly isShard?: true;
+  /** Of a shard, for `skein shards`. */
+  readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
+  /** Of `BROKER_AGENT`, by type: the regions in which its requests stay, each with an agent that is placed there. */
+  readonly regions?: Readonly<Record<string, readonly (readonly [region: string, agent: string])[]>>;
   /** The most that one message may spend and reserve, in US dollars. */
   readonly maxCostUsd?: number;
   /** In a cluster: the labels of the nodes that may run it. */

@@ -23,7 +23,7 @@ export class Recovery {
     this.#work = work;
   }
 
-  /** Makes an item that is not running a dead letter. `mayReassign` tells its caller that another shard may try. */
+  /** Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back instead. */
   giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
     const work = this.#work;
     const { record, message } = item;
@@ -33,13 +33,17 @@ export class Recovery {
       work.items.save(item);
       return work.readMessage(item, out);
     }
-    const letter = this.bury(record.agent, message, refusal, item, context, out);
+    // A dead letter could be retried beside the shard that takes over. If none does, the request's own dead letter continues this one.
+    const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
+    const isHandedBack = mayReassign && isAwaited && this.ownerOf(item)?.startsWith(`${BROKER_AGENT}/`) === true;
+    const letter = isHandedBack ? undefined : this.bury(record.agent, message, refusal, item, context, out);
+    if (isHandedBack) this.#recordFailure(record.agent, message, refusal, item, context.now, out, { handed_back: true });
     const { error, step, isMismatch } = record.failure ?? {};
-    work.event(item, 'dead-letter', { detail: refusal.detail, error, step }, out);
+    work.event(item, isHandedBack ? 'failed' : 'dead-letter', { detail: refusal.detail, error, step }, out);
     work.dropOperations(item, context, out);
     work.onWithdrawn(item, out);
     const about = {
-      letter,
+      ...(letter && { letter }),
       message: { causation: message.causation, ...userOf(message) },
       ...(isMismatch === true ? { isMismatch } : {}),
     };
@@ -47,7 +51,7 @@ export class Recovery {
     work.remove(item, true, context.now, out);
     work.passOn(
       item,
-      { error: { ...failureOf(record.agent, record.type, refusal), ...(mayReassign && { fields: { mayReassign } }) } },
+      { error: { ...failureOf(record.agent, record.type, refusal), ...(isHandedBack && { fields: { mayReassign } }) } },
       context,
       out,
     );
@@ -68,21 +72,34 @@ export class Recovery {
   /** The dead letter is for this agent alone: others may have finished the same message long ago. Returns its id. */
   bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
     const work = this.#work;
-    const { id, type, data, source, time, correlation, approvals } = message;
+    const { type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     if (message.user !== undefined) link(message.user, 'message', letter, out);
-    work.series.advance(agent, context.now, out);
-    out.put('count', agent, work.counters.add(agent, 'given_up') as unknown as Json);
     const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent), session: userSession(message) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...spoken, ...more });
     out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnosisOf(item));
+    this.#recordFailure(agent, message, refusal, item, context.now, out);
+    return letter;
+  }
+
+  #recordFailure(
+    agent: string,
+    message: FlowMessage,
+    refusal: Refusal,
+    item: Item | null,
+    now: Millis,
+    out: ColdEffects,
+    more: Record<string, Json> = {},
+  ): void {
+    const { id, type } = message;
+    this.#work.series.advance(agent, now, out);
+    out.put('count', agent, this.#work.counters.add(agent, 'given_up') as unknown as Json);
     const thrown = item?.record.failure === undefined ? {} : { error: item.record.failure.error };
     const ids = sampledIds(item?.trace ?? message);
-    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids, ...thrown };
+    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail, ...ids, ...thrown, ...more };
     out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
-    return letter;
   }
 
   /** The key of the item that has called this one. */

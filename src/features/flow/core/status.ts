@@ -95,6 +95,7 @@ export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo:
       offers: types(agent.offers ?? []),
       outputs: types(agent.says),
       ...limits(agent),
+      ...(agent.profile && { shard: agent.profile }),
     })),
     slo,
     inputs: types(takes),

@@ -19,7 +19,7 @@ import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './even
 import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { KeyLimits, limitKeyOf } from './key-limits.ts';
-import { destinationOf, orderingKeyOf } from './layout.ts';
+import { destinationOf, orderingKeyOf, placedWith } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
@@ -322,7 +322,9 @@ export class Workload implements Lifecycle {
   /** False if the agent handles the message in this partition. */
   #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
-    const to = this.#elsewhere(agent, orderingKeyOf(this.contracts.get(message.type)!, message.data), message.id);
+    const { type, data, id } = message;
+    const place = placedWith(this.lines.get(agent)!.agent, type, data);
+    const to = this.#elsewhere(agent, orderingKeyOf(this.contracts.get(type)!, data), id, place);
     if (to === undefined) return false;
     if (resultId === undefined)
       this.partition.forward(to, message, { agent, ...this.#followedOf(message), ...(options && { options }) }, out);
@@ -336,10 +338,11 @@ export class Workload implements Lifecycle {
   }
 
   /** The partition for a message, unless that is this one. */
-  #elsewhere(agent: string, orderingKey: string | undefined, id: Id): number | undefined {
+  #elsewhere(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
     const { partition } = this;
     if (partition === undefined) return undefined;
-    const to = destinationOf(partition.layout, this.lines.get(agent)!.agent, orderingKey, id, partition.number);
+    const { order } = this.lines.get(agent)!.agent;
+    const to = destinationOf(partition.layout, { name, order }, orderingKey, id, partition.number);
     return to === partition.number ? undefined : to;
   }
 
@@ -423,6 +426,8 @@ export class Workload implements Lifecycle {
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
       if (open === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
+      const neighbour = placedWith(this.lineOf(callee).agent, type, data);
+      if (neighbour !== undefined) callee.record.placedWith = neighbour;
       if (open === undefined) callee.record.deferred = true;
       else this.recovery.adopt(open, context, out);
       if (open === undefined && place >= concurrency) callee.message = null;
@@ -458,7 +463,7 @@ export class Workload implements Lifecycle {
       return false;
     }
     record.deferred = undefined;
-    record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id);
+    record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id, record.placedWith);
     const ending = this.recovery.adopt(callee, context, out);
     if (ending !== undefined) {
       record.deferred = true; // it is in no queue

@@ -45,7 +45,7 @@ export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): F
 function describe(body: Body): readonly [FlowEvent['event'], string] {
   const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
-  if (gaveUp !== undefined) return ['dead-letter', textOf(detail) ?? format(gaveUp)];
+  if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', textOf(detail) ?? format(gaveUp)];
   if (failed !== undefined) return ['failed', textOf(detail) ?? format(failed)];
   if (wait !== undefined) return ['waiting', `${format(wait)}: ${format(on)}`];
   if (signal !== undefined) return ['signalled', format(signal)];

@@ -118,6 +118,32 @@ describe('shards in a fleet', () => {
     },
   );
 
+  it.each(['runs', 'has failed'])('do the work once if every dead letter is retried when the replacement %s', async (state) => {
+    const steps = [];
+    let broken = state === 'runs' ? ['main'] : ['main', 'standby'];
+    const work = async (_, ctx) => {
+      const { name } = ctx.runtime;
+      await ctx.step('begin', () => steps.push(`${name} began`));
+      if (broken.includes(name)) throw new Error('down');
+      if (name === 'standby' && state === 'runs') await ctx.waitForSignal('go');
+      return ctx.step('end', () => (steps.push(`${name} ended`), name));
+    };
+    const agents = [named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica', maxAttempts: 1 }, work)];
+    let app = await open(agents);
+    const { id } = await app.send(Fix, {});
+    if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1);
+    else await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
+    await app.close();
+    app = await open(agents);
+    broken = [];
+    const letters = await app.deadLetters();
+    for (const { key } of letters) await app.retry(key);
+    await app.signal(id, 'go');
+    await app.settled();
+    expect(steps).toEqual(['main began', 'standby began', 'standby ended']);
+    expect([letters.length, await app.result(id), await app.deadLetters()]).toEqual([state === 'runs' ? 0 : 1, 'standby', []]);
+  });
+
   it.each([
     [{}, NonRetryableError],
     [{ atMostOnce: true }, Error],

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
 import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
+import { shardsOf } from '../../compose.ts';
 import type { FleetDefinition } from '../../types.ts';
 import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
@@ -40,7 +41,10 @@ export async function startRegions(
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
   const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
   try {
-    const known = given.length === 0 ? [] : (await readRegions(main, fleet.name)).map(({ name }) => name);
+    const [shard] = shardsOf(agents);
+    const stored = given.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
+    shard?.checkResidency(agents, [...given, ...stored.flatMap(({ name, id }) => (id === null ? [] : [name]))]);
+    const known = stored.map(({ name }) => name);
     const unknown = given.find((name) => !placed.includes(name) && !known.includes(name));
     if (unknown !== undefined)
       throw new InvalidOptionError(

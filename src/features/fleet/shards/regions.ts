@@ -1,0 +1,30 @@
+/** Whether the requests for the shards of one contract can stay in a region. Only the code decides that, so all nodes agree. */
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { ShardAgent } from './types.ts';
+
+/** Each region with one of its shards. Empty if a request for one region could be awarded outside it. */
+export function regionsOf(shards: readonly ShardAgent[]): [region: string, shard: string][] {
+  if (findUnbound(shards) !== undefined) return [];
+  return [...new Map(shards.toReversed().map((shard) => [regionOf(shard)!, shard.plan.name]))];
+}
+
+/** Throws if a request for a shard in one of the regions, which have databases, would be stored elsewhere. */
+export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]>, regions: readonly string[]): void {
+  for (const [type, shards] of byType) {
+    const [unbound, region] = [findUnbound(shards), regions.find((name) => shards.some((one) => regionOf(one) === name))];
+    if (unbound !== undefined && region !== undefined)
+      throw new InvalidOptionError(
+        `the region ${region} has its own database, but its ${type} requests would also be stored outside it, because the shard ${unbound.plan.name} takes those of any region: replace it with a shard that has the same region in "scope" and "placement", or give it another contract`,
+      );
+  }
+}
+
+function findUnbound(shards: readonly ShardAgent[]): ShardAgent | undefined {
+  const unplaced = shards.find((one) => regionOf(one) === undefined);
+  if (unplaced !== undefined || new Set(shards.map(regionOf)).size === 1) return unplaced;
+  return shards.find((one) => one.terms.scope['region'] !== regionOf(one));
+}
+
+function regionOf({ plan }: ShardAgent): string | undefined {
+  return plan.placement?.['region'];
+}
