@@ -71,7 +71,7 @@ const LONG = [
   'test/features/shards/growth.test.ts',
   'test/platform/halt/levels.test.ts',
   'test/runtime/bus/{crowd,hosts}.test.ts',
-  'test/runtime/nats/{bus,deployments,halt,hosts,members,register,storm}.test.ts',
+  'test/runtime/nats/{bus,deployments,halt,hosts,leases,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/http/runs.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',

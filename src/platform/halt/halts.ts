@@ -108,11 +108,20 @@ export class Halts {
 
   /** The live hosts and supervisors that answer halts here. */
   running(): readonly Present[] {
+    return this.#peek((register) => register.present().filter(({ process }) => isAlive(process)));
+  }
+
+  /** The scopes of what runs on the machines that follow this one and have applied the halt. */
+  scopesOfFollowers(id: string): readonly string[] {
+    return this.#peek((register) => register.acknowledged(Number(id.split('/')[1])).flatMap(({ scopes }) => scopes ?? []));
+  }
+
+  #peek<T>(read: (register: HaltRegister) => readonly T[]): readonly T[] {
     if (!existsSync(this.#places.haltRecord)) return [];
     let register: HaltRegister | null = null;
     try {
       register = new HaltRegister({ path: this.#places.haltRecord });
-      return register.present().filter(({ process }) => isAlive(process));
+      return read(register);
     } catch {
       return []; // a record that cannot be used stops whoever is there
     } finally {
@@ -299,6 +308,7 @@ function withHostName(answer: HaltAnswer, present: readonly Present[]): HaltAnsw
 /** The network peers of the halted hosts that are not here, unless the halt names only one host, run or mesh. */
 function unreachedBy(scope: string, present: readonly Present[], acks: readonly HaltAck[]): readonly string[] {
   const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
+  for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) here.add(followed);
   const peers = new Set(acks.flatMap((ack) => ack.peers ?? []));
   return [...peers].filter((peer) => !here.has(peer) && concerns(withAncestors([peer]), scope)).toSorted();
 }

@@ -48,10 +48,12 @@ export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
   }
 }
 
+export type LeaseConnection = Pick<CommandStream, 'stream' | 'close'>;
+
 export interface FollowRequest {
   readonly home: string;
-  /** A directory of this machine, or a command that speaks over its stdin and stdout. */
-  readonly place: { readonly home: string } | { readonly command: string };
+  /** A directory of this machine, a command that speaks over its stdin and stdout, or another transport. */
+  readonly place: { readonly home: string } | { readonly command: string } | { readonly connect: () => LeaseConnection };
   readonly clockBoundMs: number;
   readonly signal: AbortSignal;
   /** Leases come, or come no more; then why. */
@@ -71,12 +73,19 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     [heardAt, failures] = [performance.now(), 0];
     tell(null);
   };
-  const halted = haltAnswers(register);
+  const answerTo = haltAnswers(register);
+  const halted = (epoch: number): Halted | null => {
+    const answer = answerTo(epoch);
+    if (answer === null) return null;
+    const live = register.present().filter(({ process }) => isAlive(process));
+    return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
+  };
   const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
   const watching = setInterval(() => told === null && performance.now() - heardAt >= LEASE_LIFE && tell(why), AGAIN_MS);
   try {
     while (!signal.aborted) {
-      const { stream, close } = 'home' in place ? near(place.home) : commandStream(place.command);
+      const { stream, close } =
+        'home' in place ? near(place.home) : 'connect' in place ? place.connect() : commandStream(place.command);
       const leave = (): void => void close();
       signal.addEventListener('abort', leave, { once: true });
       // oxlint-disable-next-line no-await-in-loop -- one connection after another
@@ -137,7 +146,7 @@ export function endFollowing(home: string, key: string | null): { readonly refus
   }
 }
 
-function near(home: string): Pick<CommandStream, 'stream' | 'close'> {
+function near(home: string): LeaseConnection {
   const [here, there] = duplexPair();
   const served = serveLeases(home, { readable: there, writable: there }).then(
     () => '',

@@ -32,7 +32,7 @@ const ASK_MS = 50; // how often a follower looks whether a question is due
 const PATIENCE_MS = 10_000; // a connection on which nothing comes for so long is given up
 
 /** How a halt ended here. */
-export type Halted = Pick<HaltAck, 'stopped' | 'left'>;
+export type Halted = Pick<HaltAck, 'stopped' | 'left' | 'scopes'>;
 
 type Asked =
   | { readonly session: string; readonly after: number; readonly who: string }

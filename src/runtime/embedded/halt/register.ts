@@ -83,6 +83,8 @@ export interface HaltAck {
   readonly left: readonly string[];
   /** The hosts that it works with over the network, as `host/<realm>/<id>`. They may not share this record. */
   readonly peers?: readonly string[];
+  /** Of a machine that follows this record and has applied the halt: the scopes of what runs there. */
+  readonly scopes?: readonly string[];
   readonly detail: string;
 }
 

@@ -125,11 +125,16 @@ export const CONTROL: Commands = {
     ],
     subcommands: [
       ['follow <source>', 'Follow another clone, or a command that runs `skein lease serve`; keep it running'],
-      ['serve', 'Grant leases over standard input and output'],
+      ['serve', 'Grant leases over standard input and output, or NATS'],
       ['end', 'Stop following, after confirmation'],
     ],
     flags: {
       ...HOME,
+      nats: {
+        type: 'string',
+        value: 'URL',
+        help: 'serve, follow: connect over this NATS server, with the same `realm.seed` on each machine',
+      },
       'clock-bound': {
         type: 'string',
         value: 'MS',

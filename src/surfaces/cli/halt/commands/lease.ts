@@ -1,6 +1,7 @@
 /** `skein lease`: the halts of another machine hold here too, and nothing runs here for longer than two seconds without hearing from it. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import type { NatsLeases } from '../../../../platform/halt/nats-leases.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
@@ -17,6 +18,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const json = what !== 'serve' && wantsJson(surface, flags.on('json')); // its stdout belongs to the other end, which shows the words
   const wrong = (why: string): Error => failure('usage', why, FOLLOW);
   if (!['follow', 'serve', 'end'].includes(what)) throw wrong(`skein lease takes follow, serve or end, not ${what}`);
+  const nats = flags.text('nats');
+  if (nats !== null && (what === 'end' || where !== undefined))
+    throw wrong('--nats applies only to serve, and to follow without a source');
   let home = flags.text('home');
   if (home === null) {
     const here = unwrap(await openState(flags, surface, { create: what === 'follow' }));
@@ -25,6 +29,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
     throw wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
+  if (what === 'serve' && nats !== null) {
+    const leases = await overNats(home, nats, what, surface);
+    const stopped = Promise.withResolvers<void>();
+    const forget = surface.onSignal(() => stopped.resolve());
+    surface.stderr.write(`serving the halts of ${clean(home)} over NATS\n`);
+    await stopped.promise.finally(forget);
+    await leases.close();
+    return 0;
+  }
   if (what === 'serve') {
     try {
       await serveLeases(home, { readable: process.stdin, writable: process.stdout });
@@ -52,16 +65,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
       ],
     };
   }
-  if (where === undefined) throw wrong('`lease follow` requires a directory or a command');
-  const other = resolve(surface.cwd, where);
-  if (!existsSync(other) && !where.includes(' ')) throw wrong(`${where} is neither a directory nor a command`);
   const bound = flags.text('clock-bound');
   const clockBoundMs = bound === null ? Infinity : Number(bound);
   if (!(clockBoundMs >= 0)) throw wrong(`--clock-bound must be a number of milliseconds, not ${bound}`);
+  const leases = nats === null ? null : await overNats(home, nats, 'follow', surface);
+  const place = leases ?? sourceOf(where, surface);
   const stop = new AbortController();
   const forget = surface.onSignal(() => stop.abort());
-  const inside = join(other, '.skein');
-  const place = existsSync(other) ? { home: existsSync(join(other, '.git')) ? inside : other } : { command: where };
   await followHalts({
     home,
     place,
@@ -74,7 +84,22 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
         json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
       );
     },
-  });
+  }).finally(() => leases?.close());
   forget();
   return 0;
+}
+
+function sourceOf(where: string | undefined, { cwd }: Surface): { readonly home: string } | { readonly command: string } {
+  if (where === undefined) throw failure('usage', '`lease follow` requires a directory or a command, or --nats', FOLLOW);
+  const other = resolve(cwd, where);
+  if (existsSync(other)) return { home: existsSync(join(other, '.git')) ? join(other, '.skein') : other };
+  if (where.includes(' ')) return { command: where };
+  throw failure('usage', `${where} is neither a directory nor a command`, FOLLOW);
+}
+
+async function overNats(home: string, url: string, role: 'serve' | 'follow', { stderr }: Surface): Promise<NatsLeases> {
+  const { openNatsLeases } = await import('../../../../platform/halt/nats-leases.ts');
+  return openNatsLeases(home, url, role, (detail) => stderr.write(`${clean(detail)}\n`)).catch((error: Error) => {
+    throw failure('refused', error.message, '');
+  });
 }
