@@ -5,3 +5,4 @@ export { shard } from './features/fleet/shards/shard.ts';
 export type { BidContext, FleetShardOptions } from './features/fleet/shards/types.ts';
 export { IncidentStatus } from './features/fleet/shards/incidents.ts';
 export { capabilityContract, shardFromDefinition } from './features/fleet/shards/from-definition.ts';
+export { offerFromFleet } from './features/fleet/shards/from-fleet.ts';

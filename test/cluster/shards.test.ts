@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { connectFleet } from '../../src/index.ts';
-import { IncidentStatus } from '../../src/shards.ts';
+import { connectFleet, openShard } from '../../src/index.ts';
+import { IncidentStatus, offerFromFleet } from '../../src/shards.ts';
+import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -15,6 +16,7 @@ export const ops = (node) => {
     const began = await ctx.step('begin', () => (ctx.spend({ usd: 1 }), node));
     if (mode === 'fail' && ctx.runtime.name === 'eu') throw new Error('down');
     if (mode === 'hang' && node === 'doomed') await ctx.step('hang', () => new Promise(() => console.log('hanging')));
+    if (mode === 'wait') return ctx.waitForSignal('go');
     if (mode === 'price') return ctx.call(Price, {});
     if (mode === 'recall') return (await ctx.recall('pool')).map((one) => one.text);
     if (user !== undefined) ctx.learn('the pool was full');
@@ -48,6 +50,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     };
     const us = await cluster.open(ops('us'), { labels: { region: 'us' } });
     expect(await us.call(Fix, { region: 'eu' })).toBe('standby us us');
+    expect(JSON.parse(await skein('shards', '--json'))).toMatchObject({
+      unreadable: [],
+      fleetShards: [
+        { name: 'eu', state: 'stopped', scope: { region: 'eu' } },
+        { name: 'standby', state: 'running', completed: 1 },
+        { name: 'swat' },
+      ],
+    });
     const eu = await cluster.open(ops('paris'), { labels: { region: 'eu' } });
     await cluster.balanced(2);
     expect(await us.call(Fix, { region: 'eu', mode: 'eu', user: 'ada' })).toBe('eu paris paris');
@@ -72,6 +82,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const { id } = await us.send(Fix, { mode: 'eu' });
     expect((await until(async () => (await us.describe(id)).status)).paused.eu).toMatch(/^agent\/eu is/);
     expect(await us.call(Fix, { region: 'eu' })).toMatch(/^standby/);
+    expect(JSON.parse(await skein('shards', '--json')).fleetShards.map(({ state }) => state)).toEqual([
+      'halted',
+      'running',
+      'running',
+    ]);
     await skein('resume', 'halt/1', '--yes');
     expect(await us.result(id)).toBe('eu paris paris');
     const explained = await skein('explain', id);
@@ -79,6 +94,52 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
 
     const other = await cluster.open(desk, { partitions: 1 });
     expect(await other.call(Ticket, { mode: 'price' })).toBe(42);
+  });
+
+  it('answer openShard programs once, and export one trace for a request that changes shards', async () => {
+    const [cluster, collector] = [await servers.create({ leaseMs: 60_000, partitions: 2 }), await startCollector()];
+    const file = cluster.write('fleet.mjs', SOURCE);
+    const { Fix } = await import(file);
+    const node = await cluster.up(file, { args: ['--label', 'region=eu'], env: { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url } });
+    await cluster.balanced(1);
+    const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
+    const ids = [];
+    const watched = { ...client, result: (id, options) => (ids.push(id), client.result(id, options)) };
+    const open = (name, offers = []) => openShard({ home: cluster.homeOf('program'), name, offers });
+    const shards = [await open('app'), await open('gateway', [offerFromFleet(Fix, watched)])];
+    try {
+      const answer = shards[0].need(Fix, { mode: 'wait' });
+      await until(() => ids.length > 0);
+      await shards.pop().close();
+      shards.push(await open('gateway', [offerFromFleet(Fix, watched)]));
+      await client.signal(ids[0], 'go', 7);
+      expect([(await answer).result, new Set(ids).size]).toEqual([7, 1]);
+
+      const cancel = new AbortController();
+      const cancelled = shards[0].need(Fix, { mode: 'wait' }, { signal: cancel.signal });
+      await until(() => new Set(ids).size === 2);
+      cancel.abort();
+      await expect(cancelled).rejects.toThrow('cancelled');
+      await expect(client.result(ids.at(-1))).rejects.toThrow('cancelled');
+      expect(await shards[0].need(Fix, { region: 'us', mode: 'eu' })).toMatchObject({ code: 'rejected' });
+    } finally {
+      await Promise.all(shards.map((one) => one.close()));
+    }
+
+    const [trace, parent] = ['ab'.repeat(16), 'cd'.repeat(8)];
+    await client.call(Fix, { region: 'eu', mode: 'fail' }, { traceparent: `00-${trace}-${parent}-01` });
+    await node.kill('SIGTERM');
+    const spans = collector.spans.filter((span) => span.trace === trace);
+    const paths = pathsOf(spans);
+    expect(paths.filter((path) => !path.startsWith(`${parent} > send ${Fix.type}`))).toEqual([]);
+    for (const name of ['eu', 'standby'])
+      for (const end of [`step award to ${name}`, `invoke_agent ${name} > step begin`])
+        expect(
+          paths.filter((path) => path.endsWith(`process ${Fix.type} > ${end}`)),
+          paths.join('\n'),
+        ).toHaveLength(1);
+    expect(spans.filter(({ error }) => error !== null).map(({ name }) => name)).toEqual(Array(3).fill('invoke_agent eu'));
+    expect(spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0)).toBe(2);
   });
 
   it('finish a request after their node is killed, without repeating a step', async () => {

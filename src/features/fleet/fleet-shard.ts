@@ -146,7 +146,7 @@ export function usersOfCallers(text: string): string[] {
   return (text.match(new RegExp(`${USER_MARK}[\\w-]+`, 'g')) ?? []).flatMap((caller) => userOfCaller(caller) ?? []);
 }
 
-function userOfCaller(caller: string | null): string | undefined {
+export function userOfCaller(caller: string | null): string | undefined {
   try {
     const user: unknown = JSON.parse(Buffer.from(caller!.split(USER_MARK)[1]!, 'base64url').toString());
     return typeof user === 'string' && user !== '' ? user : undefined;

@@ -18,7 +18,7 @@ import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
 import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
-import { FLOW_ROOM } from '../../flow/core/index.ts';
+import { FLOW_ROOM, type FlowAgent } from '../../flow/core/index.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
 
@@ -53,7 +53,10 @@ export interface FleetSource {
 /** The stored description of a flow. One that an earlier release opened last has only the names. */
 export interface StoredOutline {
   readonly name: string;
-  readonly agents: readonly ({ readonly name: string } & Partial<Record<'inputs' | 'offers' | 'outputs', readonly string[]>>)[];
+  readonly agents: readonly ({
+    readonly name: string;
+    readonly shard?: FlowAgent['profile'] & Pick<FlowAgent, 'placement'>;
+  } & Partial<Record<'inputs' | 'offers' | 'outputs' | 'scopes', readonly string[]>>)[];
   readonly inputs?: readonly string[];
   readonly outputs?: readonly string[];
   readonly encrypted?: readonly string[];

@@ -95,7 +95,7 @@ export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo:
       offers: types(agent.offers ?? []),
       outputs: types(agent.says),
       ...limits(agent),
-      ...(agent.profile && { shard: agent.profile }),
+      ...(agent.profile && { shard: { ...agent.profile, placement: agent.placement ?? {} } }),
     })),
     slo,
     inputs: types(takes),

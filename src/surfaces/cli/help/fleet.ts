@@ -316,13 +316,13 @@ export const FLEET: Commands = {
       'A shard is a long-lived process that offers capabilities to the other shards of its state directory. `skein fleet` is a deprecated name of this command.',
     ],
     subcommands: [
-      ['status', 'Show the shards and their health (default)'],
+      ['status', 'Show the shards, also those of fleets, and their health (default)'],
       ['init', 'Write a starter file with the default shards'],
       ['spawn <file> [shard...]', 'Start the shards that a file defines'],
       ['retire <shard...>', 'Let shards finish their work and stop'],
     ],
     flags: {
-      fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards' },
+      fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards, or the shards of this fleet' },
       name: {
         type: 'string',
         value: 'NAME',
@@ -331,6 +331,7 @@ export const FLEET: Commands = {
       foreground: { type: 'boolean', help: 'spawn: run the shards in this process until it is interrupted' },
       reason: { type: 'string', value: 'TEXT', help: 'retire: reason to record in the ledger' },
       ...HOME,
+      ...CLUSTER,
     },
     examples: [
       ['skein shards init', 'Write the starter file'],

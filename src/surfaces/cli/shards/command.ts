@@ -4,18 +4,20 @@ import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
 import { messageOf } from '../../../core/kernel/errors.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { readFleetShards } from '../../../operations/fleet-shards.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { homeOf, locationOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
+import { clusterSettings } from '../deployment.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
-import { shardLines } from './text.ts';
+import { fleetShardLines, shardLines } from './text.ts';
 
 /** With the flags that only they take. */
 const ACTIONS: Readonly<Record<string, readonly string[]>> = {
-  status: [],
+  status: ['store', 'nats'],
   init: [],
   spawn: ['name', 'foreground'],
   retire: ['reason'],
@@ -36,15 +38,23 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
     throw wrong(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
-  const home = unwrap(homeOf(flags, surface, { create: action === 'spawn' }));
+  const cluster = action === 'status' ? clusterSettings(flags, surface) : {};
+  const create = action === 'spawn' || cluster.store !== undefined;
+  const home = unwrap(homeOf(flags, surface, { create }));
   if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
   const reading = await readShards(home, flags.text('fleet'));
   if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
+  const { fleetShards, unreadable } = await readFleetShards(
+    { ...locationOf(flags, surface), home, create, cluster },
+    flags.text('fleet'),
+  );
+  const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
   const none = [`no shards in ${clean(home)}; skein shards init writes a starter`];
   return {
-    document: { schema: 'skein.shards.v1', home, ...reading },
+    document: { schema: 'skein.shards.v1', home, ...all },
     text: (style) => {
-      const lines = shardLines(reading, style);
+      const tables = [fleetShardLines(fleetShards, style), shardLines(all, style)];
+      const lines = tables.flatMap((one) => (one.length === 0 ? [] : ['', ...one])).slice(1);
       return lines.length === 0 ? none : lines;
     },
   };
@@ -81,7 +91,11 @@ async function retire(
   for (const name of new Set(flags.words.slice(1))) {
     const [shard, other] = all.filter((each) => each.name === name);
     const names = all.map((each) => each.name);
-    if (shard === undefined) throw wrong(`there is no shard "${name}" in ${home}${hint(name, names)}`);
+    if (shard === undefined)
+      throw wrong(
+        `there is no shard "${name}" in ${home}${hint(name, names)}`,
+        'skein shards status; to stop a shard of a fleet, skein halt agent:FLEET/NAME',
+      );
     if (other !== undefined)
       throw wrong(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
     if (shard.state === 'stopped') {

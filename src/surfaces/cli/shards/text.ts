@@ -1,10 +1,19 @@
 /** The table of shards and their health graph, for `skein shards status` and `skein status`. */
 import type { ShardReading, ShardsReading } from '../../../features/shards/inspect.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
+import type { FleetShardReading } from '../../../operations/fleet-shards.ts';
 import { type Cell, clean, type Style, table } from '../../shared/terminal.ts';
 
 const HEAD = ['shard', 'state', 'pid', 'load', 'tasks', 'done', 'failed', 'latency', 'role', 'capabilities'];
-const ALARMING: ReadonlySet<string> = new Set(['halted', 'stopped', 'unresponsive', 'overloaded', 'degraded', 'down']);
+const ALARMING: ReadonlySet<string> = new Set([
+  'halted',
+  'stopped',
+  'unresponsive',
+  'overloaded',
+  'over budget',
+  'degraded',
+  'down',
+]);
 
 /** Empty if there is nothing to show. */
 export function shardLines({ shards, health, unreadable }: ShardsReading, style: Style): string[] {
@@ -25,6 +34,16 @@ export function shardLines({ shards, health, unreadable }: ShardsReading, style:
     ...(nodes.length === 0 ? [] : ['', ...table(style, [healthHead, ...nodes], [2])]),
     ...unreadable.map(({ detail }) => `  ${style.paint('alarm', 'unreadable:')} ${clean(detail)}`),
   ];
+}
+
+export function fleetShardLines(shards: readonly FleetShardReading[], style: Style): string[] {
+  const head = ['fleet/shard', 'state', 'kind', 'scope', 'tasks', 'done', 'failed', 'offers'];
+  const rows = shards.map(({ fleet, name, state, kind, scope, activeTasks, completed, failed, offers }): Cell[] => {
+    const labels = Object.entries(scope).map((label) => label.join('='));
+    const values = [kind, labels.join(',') || '-', activeTasks, completed, failed, offers.join(', ')];
+    return [{ text: clean(`${fleet}/${name}`) }, stateCell(state), ...values.map((value) => ({ text: clean(String(value)) }))];
+  });
+  return rows.length === 0 ? [] : table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [head.length - 1]);
 }
 
 function cellsOf({

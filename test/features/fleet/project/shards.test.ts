@@ -1,4 +1,6 @@
 /** Shards as agents of an embedded fleet. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it, afterEach } from 'vitest';
 import { z } from 'zod';
 import {
@@ -13,6 +15,7 @@ import {
   Type,
 } from '../../../../src/index.ts';
 import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/shards.ts';
+import { runCommand } from '../../shards/command.ts';
 import { until, useShards } from '../../shards/fixture.ts';
 
 const text = Type.Optional(Type.String());
@@ -272,6 +275,37 @@ describe('shards in a fleet', () => {
     const trace = 'ab'.repeat(16);
     expect(await app.call(Fix, {}, { traceparent: `00-${trace}-${'cd'.repeat(8)}-01` })).toContain(trace);
     expect((await app.mesh.gather(Fix, {}, { quorum: 1, timeoutMs: 60_000 })).answers).toHaveLength(2);
+  });
+
+  it('erase the steps of a failed shard with their user', async () => {
+    const app = await open([
+      named('main', { maxAttempts: 1 }, (_, ctx) =>
+        ctx.step('read', () => 'quokka').then(() => Promise.reject(new Error('down'))),
+      ),
+    ]);
+    const isStored = () =>
+      readdirSync(fixture.home, { recursive: true, withFileTypes: true }).some(
+        (one) => one.isFile() && readFileSync(join(one.parentPath, one.name)).includes('quokka'),
+      );
+    await expect(app.call(Fix, {}, { user: 'ada' })).rejects.toThrow('down');
+    expect(JSON.stringify(await app.exportUser('ada'))).toContain('quokka');
+    await app.forgetUser('ada');
+    await app.close();
+    expect(isStored()).toBe(false);
+  });
+
+  it('are listed by skein shards', async () => {
+    const skein = async (...args) => (await runCommand(fixture.home, ...args).ended).output;
+    const listed = async (...args) => JSON.parse(await skein('shards', '--json', ...args)).fleetShards;
+    const app = await open([named('data', { scope: { domain: 'data' } }), named('swat', { kind: 'swat' })]);
+    await app.call(Fix, {});
+    await skein('halt', 'agent:ops/swat');
+    expect(await skein('shards')).toMatch(
+      /ops\/data +running +domain +domain=data +0 +1 +0 +app.event.fix.v1\n.*ops\/swat +halted/,
+    );
+    await app.close();
+    expect((await listed()).map(({ state }) => state)).toEqual(['stopped', 'stopped']);
+    expect(await listed('--fleet', 'other')).toEqual([]);
   });
 
   it('refuse what cannot work', async () => {
