@@ -6,6 +6,7 @@ export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterS
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
+export { type FleetShardReading, readFleetShards } from './fleet-shards.ts';
 export { inspectHosts } from './directory/hosts.ts';
 export { continuation, type FleetTask, FleetTaskReader, type FoundTask } from './fleet-tasks.ts';
 export { endOf, haltWords, participantName } from './halt-text.ts';

@@ -12,7 +12,9 @@ export {
   serveLeases,
   haltAnswers,
   openHalts,
+  openNatsLeases,
 } from './halt/leases.ts';
+export type { NatsLeases } from './halt/nats-leases.ts';
 export {
   activatePolicy,
   type ActivationReport,

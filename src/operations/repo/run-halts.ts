@@ -26,9 +26,9 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
  * The scopes of everything that runs if none matches the halted one, which suggests a typo. Null if one matches, if the scope names a
  * stopped host, or if that cannot be known.
  */
-async function scopesIfUnmatched(site: Site, { id, scope, answers }: HaltReport): Promise<readonly string[] | null> {
+async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltReport): Promise<readonly string[] | null> {
   if (/^(?:global|run\/.*)$/.test(scope) || answers.some(({ stopped }) => stopped.length > 0)) return null;
-  if (site.halts.scopesOfFollowers(id).includes(scope)) return null;
+  if (site.halts.scopesOfFollowers(halt).includes(scope)) return null;
   const known = new Set<string>();
   for (const { who, scopes, activityScopes = [] } of site.halts.running()) {
     for (const one of [...scopes, ...activityScopes]) known.add(one);

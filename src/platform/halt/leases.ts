@@ -14,7 +14,6 @@ import {
   HaltRegister,
   holdLeases,
   isAlive,
-  type CommandStream,
   commandStream,
   type TwoWay,
   openOperator,
@@ -22,6 +21,7 @@ import {
 } from '../../runtime/embedded/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
 import { accountFor, openHome } from './halts.ts';
+import type { LeaseConnection, NatsLeases } from './nats-leases.ts';
 
 const AGAIN_MS = 250; // after a connection that ended, then twice as long each time: a lease lasts eight times as long
 const AGAIN_MS_MAX = 8000;
@@ -48,7 +48,16 @@ export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
   }
 }
 
-export type LeaseConnection = Pick<CommandStream, 'stream' | 'close'>;
+/** With `serve`, grants leases until it is closed, and `onError` gets why a follower lost its connection. */
+export async function openNatsLeases(
+  home: string,
+  url: string,
+  role: 'serve' | 'follow',
+  onError: (detail: string) => void,
+): Promise<NatsLeases> {
+  const grant = (stream: TwoWay): Promise<void> => serveLeases(home, stream).catch((error: Error) => onError(error.message));
+  return (await import('./nats-leases.ts')).openLeaseLines(home, url, role === 'serve' ? grant : null);
+}
 
 export interface FollowRequest {
   readonly home: string;

@@ -3,13 +3,14 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Duplex, PassThrough } from 'node:stream';
-import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
-import { openCrypto, openOperator } from '../../runtime/embedded/index.ts';
+import { sha256Hex } from '../../core/kernel/index.ts';
+import { type CommandStream, openCrypto, openOperator, type TwoWay } from '../../runtime/embedded/index.ts';
 import { NatsClient, NatsLines } from '../../runtime/nats/index.ts';
-import { type LeaseConnection, serveLeases } from './leases.ts';
 
 /** Its subjects are `sk.skein-halts.>`. */
 const REALM = 'skein-halts';
+
+export type LeaseConnection = Pick<CommandStream, 'stream' | 'close'>;
 
 export interface NatsLeases {
   /** Connects to the machine that serves. */
@@ -17,20 +18,19 @@ export interface NatsLeases {
   close(): Promise<void>;
 }
 
-/** With `serve`, grants leases until it is closed, and `onError` gets why a follower lost its connection. */
-export async function openNatsLeases(
+/** On the primary, `grant` serves the stream of each follower, and must not reject. It is null on a follower. */
+export async function openLeaseLines(
   home: string,
   url: string,
-  role: 'serve' | 'follow',
-  onError: (detail: string) => void,
+  grant: ((stream: TwoWay) => Promise<void>) | null,
 ): Promise<NatsLeases> {
   const seed = join(home, 'realm.seed');
-  if (role === 'follow' && !existsSync(seed))
+  if (grant === null && !existsSync(seed))
     throw new Error(`${seed} does not exist: copy it from the machine that runs skein lease serve`);
   const { secret, publicKey } = openOperator(seed);
   const { crypto } = await openCrypto();
   const primary = sha256Hex(publicKey).slice(0, 12);
-  const host = role === 'serve' ? primary : randomBytes(6).toString('hex');
+  const host = grant !== null ? primary : randomBytes(6).toString('hex');
   const client = await NatsClient.open(url);
   const lines = await NatsLines.open({ client, realm: REALM, host, secret, crypto }).catch(async (cause: unknown) => {
     await client.close();
@@ -39,16 +39,10 @@ export async function openNatsLeases(
   });
   const serve = (line: Duplex): void => {
     const { stream, close } = connectionOver(line);
-    line.once(
-      'connect',
-      () =>
-        void serveLeases(home, stream)
-          .catch((error: unknown) => onError(messageOf(error)))
-          .finally(close),
-    );
+    line.once('connect', () => void grant!(stream).then(close));
   };
-  if (role === 'serve') lines.listen({ line: serve, present() {} });
-  return { connect: () => connectionOver(lines.dial(primary)), close: () => lines.close().finally(() => client.close()) };
+  if (grant !== null) lines.listen({ line: serve, present() {} });
+  return { connect: () => connectionOver(lines.dial(primary)), close: () => lines.close().then(() => client.close()) };
 }
 
 /** A broken line only closes the stream, as a command that exits does. */

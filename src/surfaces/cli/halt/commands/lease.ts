@@ -1,7 +1,7 @@
 /** `skein lease`: the halts of another machine hold here too, and nothing runs here for longer than two seconds without hearing from it. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { NatsLeases } from '../../../../platform/halt/nats-leases.ts';
+import type { NatsLeases } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
@@ -72,19 +72,23 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const place = leases ?? sourceOf(where, surface);
   const stop = new AbortController();
   const forget = surface.onSignal(() => stop.abort());
-  await followHalts({
-    home,
-    place,
-    clockBoundMs,
-    signal: stop.signal,
-    onChange(why) {
-      const at = iso(surface.now());
-      const words = why === null ? 'lease active: work is allowed' : `no lease, work is stopped: ${clean(why)}`;
-      surface.stdout.write(
-        json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
-      );
-    },
-  }).finally(() => leases?.close());
+  try {
+    await followHalts({
+      home,
+      place,
+      clockBoundMs,
+      signal: stop.signal,
+      onChange(why) {
+        const at = iso(surface.now());
+        const words = why === null ? 'lease active: work is allowed' : `no lease, work is stopped: ${clean(why)}`;
+        surface.stdout.write(
+          json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
+        );
+      },
+    });
+  } finally {
+    await leases?.close();
+  }
   forget();
   return 0;
 }
@@ -98,7 +102,7 @@ function sourceOf(where: string | undefined, { cwd }: Surface): { readonly home:
 }
 
 async function overNats(home: string, url: string, role: 'serve' | 'follow', { stderr }: Surface): Promise<NatsLeases> {
-  const { openNatsLeases } = await import('../../../../platform/halt/nats-leases.ts');
+  const { openNatsLeases } = await import('../../../../platform/index.ts');
   return openNatsLeases(home, url, role, (detail) => stderr.write(`${clean(detail)}\n`)).catch((error: Error) => {
     throw failure('refused', error.message, '');
   });
