@@ -798,6 +798,60 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/mesh": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read the mode, sectors and conflicts of a fleet's mesh
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getMeshHealth"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/mesh/quarantine": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Keep members out of new actions and gathers */
+        readonly post: operations["quarantineMembers"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/mesh/heal": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** End the quarantine of members, or of all, and close their breakers */
+        readonly post: operations["healMembers"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/actions": {
         readonly parameters: {
             readonly query?: never;
@@ -1419,13 +1473,13 @@ export interface components {
             readonly labels?: {
                 readonly [key: string]: string;
             };
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
             readonly timeoutMs?: number;
             readonly quorum?: number;
             /** @description The target time, in milliseconds since the epoch */
             readonly at?: number;
             readonly windowMs?: number;
-            /** @enum {unknown} */
-            readonly priority?: 0 | 1 | 2 | 3;
             /** @enum {string} */
             readonly outcomes?: "all" | "exceptions";
         };
@@ -2034,12 +2088,15 @@ export interface components {
             readonly labels?: {
                 readonly [key: string]: string;
             };
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
             readonly timeoutMs?: number;
             readonly quorum?: number | {
                 readonly count: number;
             };
         };
         readonly GatherResponse: {
+            readonly id: string;
             readonly reached: boolean;
             readonly reason: string;
             readonly invited: number;
@@ -2119,6 +2176,36 @@ export interface components {
             readonly how: "token" | "oidc";
             /** @description End of the session, in epoch milliseconds */
             readonly expiresAt: number | null;
+        };
+        readonly GetMeshHealthResponse: {
+            readonly mode: string;
+            readonly members: number;
+            readonly active: number;
+            /** @enum {string} */
+            readonly breaker: "closed" | "open" | "half-open";
+            readonly sectors: readonly {
+                readonly name: string;
+                readonly reachable: boolean;
+                readonly members: number;
+                readonly active: number;
+                readonly quarantined: number;
+                readonly lost: number;
+                readonly clusters: number;
+                /** @enum {string} */
+                readonly breaker: "closed" | "open" | "half-open";
+                readonly trippedClusters: readonly string[];
+                readonly absent?: readonly string[];
+                readonly storeError?: string;
+            }[];
+            readonly conflicts: readonly {
+                readonly member: string;
+                readonly sector: string;
+                readonly type: string;
+                readonly detail: string;
+                readonly operation: string;
+                readonly at: number;
+                readonly priority: number;
+            }[];
         };
         readonly GetMeshResponse: {
             /** @description Null while no numbered mesh runs */
@@ -2209,6 +2296,14 @@ export interface components {
              */
             readonly level?: "FROZEN" | "REDUCING" | "HALTED";
             readonly reason?: string;
+        };
+        readonly HealMembersRequest: {
+            /** @description Names of members, agents, clusters or sectors */
+            readonly members?: readonly string[];
+        };
+        /** @description The members whose state has changed */
+        readonly HealMembersResponse: {
+            readonly members: readonly string[];
         };
         /** HeldChange */
         readonly HeldChange: {
@@ -2778,6 +2873,14 @@ export interface components {
             readonly details: readonly string[];
             /** @description What to do next; may be empty */
             readonly next: string;
+        };
+        readonly QuarantineMembersRequest: {
+            /** @description Names of members, agents, clusters or sectors */
+            readonly members: readonly string[];
+        };
+        /** @description The members whose state has changed */
+        readonly QuarantineMembersResponse: {
+            readonly members: readonly string[];
         };
         /** Question */
         readonly Question: {
@@ -4585,6 +4688,84 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["ListMembersResponse"];
                     readonly "text/event-stream": components["schemas"]["ListMembersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getMeshHealth: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["GetMeshHealthResponse"];
+                    readonly "text/event-stream": components["schemas"]["GetMeshHealthResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly quarantineMembers: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["QuarantineMembersRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["QuarantineMembersResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly healMembers: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["HealMembersRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["HealMembersResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];
