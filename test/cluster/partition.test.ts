@@ -103,6 +103,20 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     expect([await next[1].result(id), steps]).toEqual(['a paid', 1]);
   });
 
+  it('widen and promote a canary by the sum of their counts', async () => {
+    const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
+    const Probe = defineContract('probe', Type.Object({}));
+    const canary = { version: '2', share: 40, maxFailurePercent: 20, handler: async () => 'new' };
+    const node = await cluster.open(
+      fleet({ name: 'trial', agents: [agent('tried', { inputs: [Probe] }, async () => 'old', { canary })] }),
+    );
+    const release = async () => (await node.status()).agents.find(({ name }) => name === 'tried').release;
+    const answers = async () => new Set(await Promise.all(range(40).map(() => node.call(Probe, {}))));
+    await until(async () => (await answers(), (await release()).state === 'promoted'));
+    expect((await release()).why).toMatch(/^no worse at 50 % on all partitions: 0 of /);
+    expect(await answers()).toEqual(new Set(['new']));
+  });
+
   it('all roll back a canary that fails, and all follow an operator', async () => {
     const cluster = await servers.create({ leaseMs: 30_000 });
     const Probe = defineContract('probe', Type.Object({ isHard: Type.Boolean() }));

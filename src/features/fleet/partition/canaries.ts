@@ -1,6 +1,6 @@
 /** Gives a canary one verdict on all partitions of a fleet. It stores nothing, so any node can take over. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
+import { fleetStep, fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { partitionHost } from '../names.ts';
 import type { PartitionLink } from './link.ts';
@@ -26,7 +26,16 @@ async function align(node: ClusterNode, link: PartitionLink, agents: readonly Fl
       (status) => status?.agents.find(({ name, release }) => name === agent && release?.edition === edition)?.release ?? null,
     );
     const verdict = fleetVerdict(next, releases);
-    if (verdict === null) continue;
+    if (verdict === null) {
+      const step = fleetStep(next, releases);
+      const advances = releases.flatMap((release, one) =>
+        step === null || release === null || release.share >= step.share
+          ? []
+          : [link.request(one, { op: 'advance-canary', advance: { agent, edition, from: release.share, why: step.why } })],
+      );
+      await Promise.allSettled(advances);
+      continue;
+    }
     const behind = link.all.filter((one) => (releases[one]?.state ?? verdict.to) !== verdict.to);
     await Promise.allSettled(
       behind.map((one) =>

@@ -1,7 +1,7 @@
 /** What is asked of a partition, under the verb `partition`. Every request may run more than once. */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
-import type { TransferBatch } from '../../flow/core/index.ts';
+import type { Advance, TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { AccessRequest } from '../../flow/message-access.ts';
 import type { FlagChange } from '../core/index.ts';
@@ -26,6 +26,7 @@ export type PartitionRequest =
   | { readonly op: 'results'; readonly ids: readonly string[] }
   | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
+  | { readonly op: 'advance-canary'; readonly advance: Advance }
   | { readonly op: 'charge'; readonly charge: Charge; readonly key: string }
   | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }

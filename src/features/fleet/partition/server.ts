@@ -5,6 +5,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import {
+  AdvanceIntent,
   FLOW_ROOM,
   type FlowStatus,
   OUTPUT_PARTITION,
@@ -105,6 +106,8 @@ export class PartitionServer {
         return client.signal(request.id, request.name, decodeValue(request.data), request.key, request.person);
       case 'cancel':
         return client.cancel(request.id, request.key, request.person);
+      case 'advance-canary':
+        return client.guard(() => flow.host.say(AdvanceIntent, request.advance, { priority: 0 }));
       case 'charge':
         return client.charge(request.charge, request.key);
       case 'retry':

@@ -4,7 +4,7 @@
  * keeps no time. The rule is `judgeCanary` (structures); what it is held to here stands below.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { type Compared, type Counted, judgeCanary, percentileOf } from '../../../core/structures/canary.ts';
+import { type CanaryVerdict, type Compared, type Counted, judgeCanary, percentileOf } from '../../../core/structures/canary.ts';
 import type { NextEdition } from './plan.ts';
 
 const HALF = 50; // after its first share half of the messages, then all
@@ -59,10 +59,12 @@ export interface Judged {
 export class Canary {
   readonly #plan: NextEdition;
   readonly #slo: number | null;
+  readonly #isPartial: boolean;
   #release: Release;
 
-  /** `kept`: what was decided before, if it was about this edition. */
-  constructor(plan: NextEdition, slo: number | null, kept: Release | null, now: Millis) {
+  /** `kept`: what was decided before, if it was about this edition. `isPartial`: it counts one partition, so it never advances by itself. */
+  constructor(plan: NextEdition, slo: number | null, kept: Release | null, now: Millis, isPartial: boolean) {
+    this.#isPartial = isPartial;
     this.#plan = plan;
     this.#slo = slo;
     const { edition, share } = plan;
@@ -124,10 +126,14 @@ export class Canary {
       const text = `${what}: ${next.bad} of ${next.of}, against ${before.bad} of ${before.of} for the stable version`;
       return this.decide('rolled-back', text, now);
     }
-    if (verdicts.includes('open')) return null;
-    const why = `no worse at ${share} %`;
-    if (then === 100) return this.decide('promoted', why, now);
-    const decided: Release = { ...this.#release, share: then, why, since: now };
+    return this.#isPartial || verdicts.includes('open') ? null : this.advance(share, `no worse at ${share} %`, now);
+  }
+
+  /** Takes the step after the share `from`. Null if the trial is no longer at that share. */
+  advance(from: number, why: string, now: Millis): Release | null {
+    if (this.#release.state !== 'trying' || this.#release.share !== from) return null;
+    if (from >= HALF) return this.decide('promoted', why, now);
+    const decided: Release = { ...this.#release, share: HALF, why, since: now };
     // Each share is judged by itself: a bad hour would count for whoever had more of it.
     this.#release = { ...decided, now: NONE, next: NONE };
     return decided;
@@ -138,7 +144,7 @@ const BY_PARTITIONS = 'the other partitions';
 
 /**
  * The verdict for all partitions, from the release of each. An operator's decision, which the first partition receives, comes
- * first. Then comes a rollback, by one partition's counts or by their sum at one share, and last a promotion.
+ * first. Then comes a rollback, by one partition's counts or by their sum at one share.
  */
 export function fleetVerdict(
   { costMax }: NextEdition,
@@ -148,14 +154,36 @@ export function fleetVerdict(
   const by = /^decided by (.*)$/s.exec(first?.why ?? '')?.[1] ?? BY_PARTITIONS;
   if (by !== BY_PARTITIONS) return { to: first!.state as Decided, by };
   const trying = known.filter(({ state }) => state === 'trying');
-  const isWorse = (share: number): boolean => {
-    const parts = trying.filter((one) => one.share === share);
-    const total = { now: sumTallies(parts.map(({ now }) => now)), next: sumTallies(parts.map(({ next }) => next)) };
-    return comparisons(total).some(([, one]) => judgeCanary(one, share < HALF ? HALF : 100, { odds: ODDS, costMax }) === 'worse');
-  };
+  const isWorse = (share: number): boolean =>
+    judgeSum(
+      trying.filter((one) => one.share === share),
+      costMax,
+    ).includes('worse');
   if (known.some(({ state }) => state === 'rolled-back') || [...new Set(trying.map(({ share }) => share))].some(isWorse))
     return { to: 'rolled-back', by };
-  return known.some(({ state }) => state === 'promoted') ? { to: 'promoted', by } : null;
+  return null;
+}
+
+/** The share that all partitions should reach, if `fleetVerdict` has no verdict. A new step needs the counts of every partition. */
+export function fleetStep(
+  { costMax }: NextEdition,
+  releases: readonly (Release | null)[],
+): { share: number; why: string } | null {
+  const known = releases.filter((one) => one !== null);
+  const [ahead] = known.toSorted((a, b) => b.share - a.share);
+  if (ahead?.state === 'promoted') return ahead;
+  if (ahead === undefined || known.some(({ asked }) => asked !== ahead.asked)) return null;
+  if (known.some(({ share }) => share < ahead.share)) return ahead; // they have missed the last step
+  if (known.length < releases.length || judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')) return null;
+  const { failed, tried } = sumTallies(known.map(({ next }) => next));
+  const why = `no worse at ${ahead.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
+  return { share: ahead.share < HALF ? HALF : 100, why };
+}
+
+/** `parts` have the same share. */
+function judgeSum(parts: readonly Release[], costMax: number): CanaryVerdict[] {
+  const total = { now: sumTallies(parts.map(({ now }) => now)), next: sumTallies(parts.map(({ next }) => next)) };
+  return comparisons(total).map(([, one]) => judgeCanary(one, parts[0]!.share < HALF ? HALF : 100, { odds: ODDS, costMax }));
 }
 
 export function sumTallies(tallies: readonly Tally[]): Tally {

@@ -2,17 +2,33 @@
 import type { flow } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { Canary, type Release } from './canary.ts';
 import type { Item } from './items.ts';
 import type { Line } from './line.ts';
 
 export const RELEASE_TABLE = 'release';
 
+/** The counts of all partitions allow the step after the share `from`. */
+export interface Advance {
+  readonly agent: string;
+  readonly edition: string;
+  readonly from: number;
+  readonly why: string;
+}
+
+export const AdvanceIntent: Contract<Advance> = defineContract(
+  'skein.intent.advance-canary.v1',
+  Type.Object({ agent: Type.String(), edition: Type.String(), from: Type.Integer(), why: Type.String() }),
+);
+
 export class Editions {
   readonly #lines: ReadonlyMap<string, Line>;
   readonly #canaries = new Map<string, Canary>();
+  readonly #isPartition: boolean;
 
-  constructor(lines: ReadonlyMap<string, Line>) {
+  constructor(lines: ReadonlyMap<string, Line>, isPartition: boolean) {
+    this.#isPartition = isPartition;
     this.#lines = lines;
   }
 
@@ -23,7 +39,7 @@ export class Editions {
   load(releases: ReadonlyMap<string, Release>, now: Millis, out: Effects): void {
     for (const { agent } of this.#lines.values()) {
       if (agent.next === undefined) continue;
-      const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now);
+      const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
       this.#canaries.set(agent.name, canary);
       out.put(RELEASE_TABLE, agent.name, canary.release as unknown as Json);
     }
@@ -71,6 +87,14 @@ export class Editions {
       this.#decided(agent, decided, now, out);
     }
     return out.answer({ share: canary.release.share });
+  }
+
+  advance({ agent, edition, from, why }: Advance, now: Millis, out: Effects): void {
+    const canary = this.#canaries.get(agent);
+    const decided = canary?.release.edition === edition ? canary.advance(from, why, now) : null;
+    if (decided === null) return;
+    out.put(RELEASE_TABLE, agent, canary!.release as unknown as Json);
+    this.#decided(agent, decided, now, out);
   }
 
   #decided(agent: string, release: Release, now: Millis, out: Effects): void {

@@ -24,7 +24,7 @@ import { BREAKER_TABLE } from './breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
-import { RELEASE_TABLE } from './editions.ts';
+import { type Advance, AdvanceIntent, RELEASE_TABLE } from './editions.ts';
 import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
 import { optionsIn } from './input-options.ts';
@@ -75,7 +75,7 @@ const COMMANDS: readonly Contract[] = [
   flow.DecideIntent,
   ChargeIntent,
 ];
-const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent];
+const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
 const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
 
 export type FlowQuestion =
@@ -321,6 +321,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     } else if (type === flow.TransferredIntent.type) {
       const { to, ...receipt } = data as flow.Transferred;
       work.partition!.streams.acknowledge(to, receipt, out);
+    } else if (type === AdvanceIntent.type) {
+      this.#runs.editions.advance(data as Advance, context.now, out);
     } else if (type === flow.StopIntent.type) {
       this.#runs.isStopped = true;
       if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ROOM, true);

@@ -36,7 +36,8 @@ export {
 export type { BreakerStatus } from './breaker.ts';
 export { messageIdIn, RETAINED_TABLE, type Retained } from './retained.ts';
 export { type Ended, type Logged, StepLog } from './step-log.ts';
-export { type Decided, decideRelease, type Release, fleetVerdict, sumTallies, type Tally } from './canary.ts';
+export { type Decided, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies, type Tally } from './canary.ts';
+export { type Advance, AdvanceIntent } from './editions.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';

@@ -64,7 +64,7 @@ export class Runs {
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#work = work;
-    this.editions = new Editions(work.lines);
+    this.editions = new Editions(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
       budget,
