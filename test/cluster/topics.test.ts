@@ -1,12 +1,13 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
 import { SOAK } from '../seeds.ts';
 import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { hasOpenssl } from './security/certificates.ts';
 
 const [Order, Done] = ['order', 'done'].map((name) => defineContract(name, Type.Object({ n: Type.Integer() })));
 const work = agent('work', { inputs: [Order], outputs: [Done] }, (data, ctx) => ctx.emit(Done, data));
@@ -17,6 +18,31 @@ const collector = (seen, source) =>
     sources: [{ contract: Done, ...source }],
   });
 const sorted = (numbers) => numbers.toSorted((a, b) => a - b);
+
+const problems = async (running) => (await running.readiness()).reasons.join();
+const gaps = async (running) => (await running.deadLetters()).map((one) => /has a gap: ([^"\\]*)/.exec(JSON.stringify(one))[1]);
+
+function newProject() {
+  const project = new TestCluster({});
+  onTestFinished(() => project.close());
+  return project;
+}
+
+/** The stream `in`, on a server of its own. */
+async function newStream(config) {
+  const server = await NatsServer.start();
+  onTestFinished(() => server.stop());
+  const client = await NatsClient.open(server.url);
+  onTestFinished(() => client.close());
+  const { streams, consumers } = client.streams;
+  await streams.add({ name: 'in', subjects: ['in'], ...config });
+  const publish = async (numbers, subject = 'in') => {
+    for (const n of numbers) await client.records.publish(subject, JSON.stringify({ n }));
+  };
+  const consumer = () => consumers.info('in', 'reader').catch(() => ({}));
+  const drained = () => until(() => consumer().then((one) => one.num_pending + one.num_ack_pending === 0));
+  return { source: { nats: server.url, subject: 'in', name: 'reader' }, streams, publish, consumer, drained };
+}
 
 async function embed(definition, home) {
   const running = await definition.open({ home, onEvent: () => {} });
@@ -82,6 +108,82 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
     180_000,
   );
 
+  const SHARED = { subjects: ['in', 'other'] };
+  it.each([
+    ['a limit', { max_msgs: 1 }, () => {}, [1, 4], /^2 of the sequences 2 to 4 were deleted before they were read$/],
+    ['a purge, in a cluster', {}, (streams) => streams.purge('in'), [1], /^3 of the sequences 2 to 4 /],
+    ['a purge of a shared stream', SHARED, (streams) => streams.purge('in', { keep: 1 }), [1, 4], /^2 of .*other subjects$/],
+    ['a deletion in a shared stream', SHARED, (streams) => streams.deleteMessage('in', 4), [1, 2, 4], /^1 of /],
+  ])(
+    'report the gap that JetStream leaves by %s',
+    async (how, config, remove, left, gap) => {
+      const [{ source, streams, publish, drained }, seen] = [await newStream(config), []];
+      const cluster = how.includes('cluster') ? await servers.create({ partitions: 2, leaseMs: 30_000 }) : newProject();
+      const open = (one) => (how.includes('cluster') ? cluster.open(one) : embed(one, cluster.homeOf('a')));
+      if (config === SHARED) await publish([0], 'other');
+      await publish([1]);
+      const first = await open(collector(seen, source));
+      await drained();
+      await first.settled();
+      await first.drain();
+      await publish([2, 3, 4]);
+      await remove(streams);
+      const next = await open(collector(seen, source));
+      await expect.poll(() => gaps(next), { timeout: 60_000 }).not.toEqual([]);
+      await publish([5]);
+      await until(() => seen.includes(5));
+      await drained();
+      await next.settled();
+      expect([sorted(seen), await gaps(next)]).toEqual([[...left, 5], [expect.stringMatching(gap)]]);
+    },
+    180_000,
+  );
+
+  it('leave records at the broker while a queue is full', async () => {
+    const [{ source, publish, consumer, drained }, seen, gate] = [await newStream(), [], Promise.withResolvers()];
+    const numbers = Array.from({ length: 400 }, (_, n) => n);
+    await publish(numbers);
+    const slow = agent('slow', { inputs: [Done], waitingMax: 64 }, ({ n }) => gate.promise.then(() => void seen.push(n)));
+    const audit = await embed(
+      fleet({ name: 'audit', agents: [slow], sources: [{ contract: Done, ...source }] }),
+      newProject().homeOf('a'),
+    );
+    await until(async () => (await audit.status()).pressed);
+    const [{ open }, { num_pending: unread, ack_floor: floor }] = [await audit.status(), await consumer()];
+    gate.resolve();
+    expect(open).toBeLessThanOrEqual(64);
+    expect(floor.stream_seq).toBeLessThanOrEqual(open);
+    expect(unread).toBeGreaterThan(0);
+    await drained();
+    await audit.settled();
+    expect(sorted(seen)).toEqual(numbers);
+  }, 180_000);
+
+  it.each(SOAK ? ['fleet/shop', 'host/flow', 'global'] : ['fleet/shop'])(
+    'hold a source and a sink from a halt of %s until the resume',
+    async (scope) => {
+      const [{ source, streams, publish, consumer }, project] = [await newStream(), newProject()];
+      await streams.add({ name: 'out', subjects: ['out'] });
+      const [home, plain] = [project.homeOf('a'), { name: 'shop', agents: [work], outputs: [Done] }];
+      const first = await embed(fleet(plain), home);
+      await first.send(Order, { n: 1 });
+      await first.settled();
+      await project.skein(['halt', scope, '--reason', 'test', '--home', home]);
+      await first.close();
+      await publish([2]);
+      const sinks = [{ contract: Done, nats: source.nats, subject: 'out' }];
+      const shop = await embed(fleet({ ...plain, sources: [{ contract: Order, ...source }], sinks }), home);
+      const published = async () => (await streams.info('out')).state.messages;
+      await until(async () => (await consumer()).num_pending === 0);
+      await project.skein(['status', '--home', home]); // time in which both would have moved their record
+      expect([await published(), (await shop.status()).open, (await consumer()).num_ack_pending]).toEqual([0, 0, 1]);
+      expect(await problems(shop)).toContain('is HALTED');
+      expect(await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home])).toMatchObject({ code: 0 });
+      await until(async () => (await published()) === 2);
+    },
+    180_000,
+  );
+
   if (SOAK && hasKafka)
     it('continue from Kafka after a node has left and the broker has restarted, and retry an invalid record', async () => {
       const broker = await startKafka();
@@ -106,12 +208,113 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
     }, 300_000);
 });
 
+it('a source reports the gap in the outputs of another fleet, and continues', async () => {
+  const [home, seen] = [newProject().homeOf('a'), []];
+  const shop = await embed(fleet({ name: 'shop', agents: [work], outputs: [Done], keepOutputs: 2 }), home);
+  await shop.subscribe({ name: 'reader', follow: false }, () => {});
+  for (const n of [1, 2, 3, 4, 5]) await shop.call(Order, { n });
+  const audit = await embed(collector(seen, { fleet: 'shop', name: 'reader' }), home);
+  await until(() => seen.length === 2);
+  await audit.settled();
+  expect([sorted(seen), await gaps(audit)]).toEqual([[4, 5], ['outputs 1 to 3 were deleted before they were read']]);
+}, 180_000);
+
+it('a fleet whose client is not installed does not open, and names the package', () => {
+  const project = newProject();
+  const file = project.write(
+    'bare.js',
+    `import { registerHooks } from 'node:module';
+    import { agent, defineContract, fleet, Type } from 'skein/fleet';
+    registerHooks({ resolve: (name, from, next) => next(name.replace(/@(platformatic|nats-io)/, '$&-absent'), from) });
+    const contract = defineContract('order', Type.Object({}));
+    for (const place of [{ kafka: { brokers: ['127.0.0.1:0'] }, topic: 'in' }, { nats: 'nats://127.0.0.1:1', subject: 'in' }])
+      await fleet({ name: 'shop', agents: [agent('work', { inputs: [contract] }, () => {})], sources: [{ contract, ...place }] })
+        .open({ home: process.argv[2] }).then((shop) => shop.close(), (error) => console.log(error.code, error.message));`,
+  );
+  const { stdout } = spawnSync(process.execPath, ['--conditions=skein-source', file, project.homeOf('a')], { encoding: 'utf8' });
+  expect(stdout).toMatch(/^unavailable .*npm install @platformatic\/kafka.*\nunavailable .*npm install @nats-io\//);
+}, 180_000);
+
 describe.skipIf(!hasKafka)('with Kafka', () => {
+  let broker;
+  beforeAll(async () => void (broker = await startKafka()), 300_000);
+  afterAll(() => broker?.stop());
+
+  it('a source reports the gap that deleted records leave, but not that of a transaction marker', async () => {
+    await broker.createTopic('short');
+    const [home, seen] = [newProject().homeOf('a'), []];
+    const { Admin, Producer } = await import('@platformatic/kafka');
+    const options = { clientId: 'test', bootstrapBrokers: broker.brokers, retries: 200, retryDelay: 100 };
+    const [admin, producer] = [new Admin(options), new Producer({ ...options, idempotent: true, transactionalId: 'test' })];
+    onTestFinished(() => Promise.all([admin.close(), producer.close()]));
+    const transaction = await producer.beginTransaction();
+    await transaction.send({ messages: [{ topic: 'short', partition: 0, value: Buffer.from('{"n":1}') }] });
+    await transaction.commit();
+    const audit = collector(seen, { kafka: { brokers: broker.brokers }, topic: 'short', name: 'reader' });
+    const first = await embed(audit, home);
+    await until(() => seen.length === 1);
+    await until(async () => {
+      const [{ topics }] = await admin.listConsumerGroupOffsets({ groups: ['reader'] });
+      return topics[0]?.partitions.some(({ committedOffset }) => committedOffset > 0n);
+    });
+    await first.drain();
+    for (const n of [2, 3, 4]) await broker.produce('short', [JSON.stringify({ n })]);
+    await broker.deleteRecords('short', 4n);
+    const next = await embed(audit, home);
+    await until(() => seen.length === 2);
+    await next.settled();
+    expect([seen, await gaps(next)]).toEqual([[1, 4], ['partition 0, offsets 2 to 3 were deleted before they were read']]);
+  }, 180_000);
+
+  it.skipIf(!hasOpenssl)(
+    'and with openssl, TLS and SASL work, and a wrong password or certificate is named',
+    async () => {
+      await broker.createTopic('secure');
+      const [home, seen] = [newProject().homeOf('a'), []];
+      const topic = (mechanism, password, more) => ({
+        contract: Done,
+        topic: 'secure',
+        kafka: { ...broker.secure, sasl: { mechanism, username: 'shop', password }, ...more },
+      });
+      const sinks = [topic('PLAIN', 's3cret'), topic('PLAIN', 'mistyped'), topic('PLAIN', 's3cret', { tls: {} })];
+      const shop = await embed(
+        fleet({ name: 'shop', agents: [work], sinks: sinks.map((one, i) => ({ ...one, name: `s${i}` })) }),
+        home,
+      );
+      await embed(collector(seen, topic('SCRAM-SHA-512', 's3cret')), home);
+      await shop.send(Order, { n: 1 });
+      await expect.poll(() => seen, { timeout: 60_000 }).toEqual([1]);
+      await expect.poll(() => problems(shop), { timeout: 60_000 }).toMatch(/authentication failed.*certificate/i);
+      expect(await problems(shop)).not.toMatch(/s3cret|mistyped/);
+    },
+    180_000,
+  );
+
+  if (SOAK)
+    it('a source waits for its topic, and reports what is deleted while its queue is full', async () => {
+      const [seen, gate] = [[], Promise.withResolvers()];
+      const slow = agent('slow', { inputs: [Done] }, ({ n }) => gate.promise.then(() => void seen.push(n)));
+      const sources = [{ contract: Done, kafka: { brokers: broker.brokers }, topic: 'long' }];
+      const audit = await embed(fleet({ name: 'audit', agents: [slow], sources }), newProject().homeOf('a'));
+      expect(await until(() => problems(audit))).toMatch(/unknown topic/i);
+      await broker.createTopic('long');
+      for (let from = 0; from < 12_000; from += 600)
+        await broker.produce(
+          'long',
+          Array.from({ length: 600 }, (_, i) => `{"n":${from + i}}`.padEnd(2000)),
+        );
+      await until(async () => (await audit.status()).pressed);
+      await broker.deleteRecords('long', 4000n);
+      gate.resolve();
+      const [, first] = /offsets (\d+) to 3999/.exec(await until(async () => (await gaps(audit))[0]));
+      await until(() => seen.length >= 8000 + Number(first));
+      await audit.settled();
+      expect([seen.length, new Set(seen).size]).toEqual([8000 + Number(first), seen.length]);
+    }, 180_000);
+
+  // The last test, because it stops the broker.
   it('a source and a sink lose and double nothing when their process is killed', async () => {
-    const broker = await startKafka();
-    onTestFinished(() => broker.stop());
-    const project = new TestCluster({});
-    onTestFinished(() => project.close());
+    const project = newProject();
     for (const topic of ['in', 'out']) await broker.createTopic(topic);
     const [kafka, home, kills, each] = [{ brokers: broker.brokers }, project.homeOf('a'), SOAK ? 20 : 2, 150];
     const file = project.write(

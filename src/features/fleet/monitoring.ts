@@ -4,6 +4,7 @@ import { type Alert, STORE_FAILING } from '../../core/governance/index.ts';
 import { messageOf } from '../../core/kernel/index.ts';
 import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
+import { fleetHaltScopes } from './names.ts';
 
 export async function metricsOf(
   flow: Pick<Flow, 'status'>,
@@ -34,7 +35,7 @@ export async function readinessOf(flow: Flow, home: string, name: string, isStop
   if (failures.length > 0) return { status: 'not-ready', reasons: failures };
   try {
     await flow.status();
-    const halts = haltsOf(home, ['global', `agent/${name}`, `host/${flow.host.address.split('/')[1]}`]);
+    const halts = haltsOf(home, fleetHaltScopes(name));
     if (halts.length > 0) return { status: 'not-ready', reasons: halts };
   } catch (error) {
     return { status: 'not-ready', reasons: [messageOf(error)] };

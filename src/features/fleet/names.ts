@@ -49,6 +49,12 @@ export function partitionDirectory(home: string, fleet: string, partition: numbe
   return join(home, 'hosts', hostId('flow', partitionHost(fleet, partition)));
 }
 
+/** The scopes whose halt stops the whole fleet. */
+export function fleetHaltScopes(fleet: string): string[] {
+  const id = hostId('flow', fleet);
+  return ['global', `agent/${fleet}`, `host/${id}`, 'host/flow', `host/flow/${id}`, `host/flow/${fleet}`];
+}
+
 export function shardName(fleet: string): string {
   return `fleet-${fleet}`;
 }

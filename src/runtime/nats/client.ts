@@ -72,6 +72,11 @@ export class NatsClient {
     void this.#follow();
   }
 
+  /** Rejects with the command to run if a package is missing. */
+  static async checkInstalled(): Promise<void> {
+    await loadPackage(Promise.all([import('@nats-io/jetstream'), import('@nats-io/transport-node')]), PACKAGES);
+  }
+
   /** Rejects with `RegisterError` and what to do. */
   static async open(place: string | NatsPlace): Promise<NatsClient> {
     const { jetstream, jetstreamManager } = await loadPackage(import('@nats-io/jetstream'), PACKAGES);

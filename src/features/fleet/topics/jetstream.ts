@@ -1,25 +1,34 @@
 /** Reads and writes subjects of NATS JetStream. */
 import type { JsMsg } from '@nats-io/jetstream';
 import { NatsClient } from '../../../runtime/nats/index.ts';
-import type { Deliver, JetStreamTopic, Publish, Session, TopicRecord } from './types.ts';
+import { watchGaps } from './jetstream-gaps.ts';
+import type { Deliver, JetStreamTopic, Positions, Publish, ReportGap, Session, TopicRecord } from './types.ts';
 
 const BATCH_MAX = 256;
 const POLL_MS = 1_000;
 const STALL_MS = 30_000;
 
-export async function readJetStream(source: JetStreamTopic, session: Session, deliver: Deliver): Promise<void> {
+export async function readJetStream(
+  source: JetStreamTopic,
+  session: Session,
+  deliver: Deliver,
+  reportGap: ReportGap,
+  positions: Positions,
+): Promise<void> {
   const [{ name, signal }, { subject }] = [session, source];
   const { client, stream } = await connect(source, session);
   const config = { durable_name: name, filter_subject: subject, ack_policy: 'explicit', max_ack_pending: -1 } as const;
   await client.streams.consumers.add(stream, config);
   const consumer = await client.records.consumers.get(stream, name);
   const { ack_floor: floor, delivered, num_ack_pending: pending } = await consumer.info();
+  const gaps = await watchGaps(client.streams.streams, { stream, subject, floor: floor.stream_seq }, reportGap, positions);
   // The server repeats unacknowledged messages only after a timeout, when later ones would have overtaken them.
   for (let seq = pending > 0 ? floor.stream_seq + 1 : Infinity; seq <= delivered.stream_seq;) {
     const query = { seq, next_by_subj: subject };
     const stored = await client.streams.streams.getMessage(stream, query);
     if (stored === null) break;
     await deliver([toRecord({ seq: stored.seq, data: stored.data, headers: stored.header }, Date.parse(stored.timestamp))]);
+    await gaps.pass([stored.seq]);
     seq = stored.seq + 1;
   }
   for (let last = delivered.consumer_seq; !signal.aborted;) {
@@ -29,10 +38,14 @@ export async function readJetStream(source: JetStreamTopic, session: Session, de
     const [batch, more] = [first === null ? [] : [first], Math.min(first?.info.pending ?? 0, BATCH_MAX)];
     if (more > 0) for await (const one of await consumer.fetch({ max_messages: more, expires: POLL_MS })) batch.push(one);
     answered();
-    if (first === null) continue;
+    if (first === null) {
+      await gaps.idle();
+      continue;
+    }
     last += batch.length;
     if (batch.at(-1)!.info.deliverySequence !== last) return; // a delivery was missed, which the next session reads first
     await deliver(batch.map((one) => toRecord(one, Number(one.timestampNanos / 1_000_000n))));
+    await gaps.pass(batch.map(({ seq }) => seq));
     for (const one of batch) one.ack();
   }
 }

@@ -1,12 +1,13 @@
 /** Reads and writes Kafka topics. */
 import type * as Kafka from '@platformatic/kafka';
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { Deliver, KafkaTopic, Publish, Session, TopicRecord } from './types.ts';
+import type { Deliver, KafkaTopic, Publish, ReportGap, Session, TopicRecord } from './types.ts';
 
 const BATCH_MAX = 1_024;
 const FETCH_BYTES_MAX = 1_048_576;
 const PRODUCE_BYTES_MAX = 500_000; // a broker accepts batches of 1 MB by default
-const READ_COMMITTED = 1;
+const [READ_UNCOMMITTED, READ_COMMITTED] = [0, 1];
+const [EARLIEST, LATEST] = [-2n, -1n];
 
 export function loadKafka(): Promise<typeof Kafka> {
   return import('@platformatic/kafka').catch((cause: unknown) => {
@@ -16,7 +17,7 @@ export function loadKafka(): Promise<typeof Kafka> {
   });
 }
 
-export async function readKafka(source: KafkaTopic, session: Session, deliver: Deliver): Promise<void> {
+export async function readKafka(source: KafkaTopic, session: Session, deliver: Deliver, reportGap: ReportGap): Promise<void> {
   const { Consumer } = await loadKafka();
   const { name } = session;
   // A static member replaces its crashed predecessor without waiting for the session timeout (KIP-345).
@@ -27,10 +28,11 @@ export async function readKafka(source: KafkaTopic, session: Session, deliver: D
     stream?.destroy();
     await consumer.close(true);
   });
+  await commitValidOffsets(consumer, source.topic, reportGap);
   stream = await consumer.consume({
     topics: [source.topic],
     mode: 'committed',
-    fallbackMode: 'earliest',
+    fallbackMode: 'fail', // the next session reports the gap
     autocommit: false,
     isolationLevel: READ_COMMITTED,
     maxBytes: FETCH_BYTES_MAX,
@@ -40,11 +42,14 @@ export async function readKafka(source: KafkaTopic, session: Session, deliver: D
   let batch: Kafka.Message[] = [];
   for await (const message of stream) {
     if (batch.push(message) < BATCH_MAX && stream.readableLength > 0) continue;
-    await deliver(batch.map(toRecord));
-    const last = [...new Map(batch.map((one) => [one.partition, one])).values()];
-    await consumer.commit({
-      offsets: last.map(({ topic, partition, offset }) => ({ topic, partition, offset: offset + 1n, leaderEpoch: -1 })),
+    // The fetch position is past the marker that ends a transaction, whose deletion would look like a gap.
+    const fetched = stream.readableLength === 0 && !stream.destroyed ? stream.offsetsToFetch : null;
+    const offsets = [...new Map(batch.map((one) => [one.partition, one])).values()].map(({ topic, partition, offset }) => {
+      const next = fetched?.get(`${topic}:${partition}`) ?? offset;
+      return { topic, partition, offset: next > offset ? next : offset + 1n, leaderEpoch: -1 };
     });
+    await deliver(batch.map(toRecord));
+    await consumer.commit({ offsets });
     batch = [];
   }
 }
@@ -69,6 +74,26 @@ export async function kafkaPublisher(sink: KafkaTopic, session: Session): Promis
     }
     await producer.send({ messages });
   };
+}
+
+/** Moves each partition without a valid offset to its earliest record. An idle one needs an offset too, to show a later gap. */
+async function commitValidOffsets(consumer: Kafka.Consumer, topic: string, reportGap: ReportGap): Promise<void> {
+  const list = async (timestamp: bigint): Promise<bigint[]> =>
+    (await consumer.listOffsets({ topics: [topic], timestamp, isolationLevel: READ_UNCOMMITTED })).get(topic)!;
+  consumer.topics.track(topic);
+  await consumer.joinGroup({});
+  const topics = consumer.assignments ?? [];
+  const committed = (await consumer.listCommittedOffsets({ topics })).get(topic)!;
+  const [starts, ends, offsets] = [await list(EARLIEST), await list(LATEST), [] as Kafka.CommitOptionsPartition[]];
+  for (const partition of topics.flatMap(({ partitions }) => partitions)) {
+    const [next, start, end] = [committed[partition]!, starts[partition]!, ends[partition]!];
+    if (next >= start && next <= end) continue;
+    if (next > end) await reportGap(`partition ${partition} was truncated below offset ${next}, and is read again`);
+    else if (next >= 0n)
+      await reportGap(`partition ${partition}, offsets ${next} to ${start - 1n} were deleted before they were read`);
+    offsets.push({ topic, partition, offset: start, leaderEpoch: -1 });
+  }
+  if (offsets.length > 0) await consumer.commit({ offsets });
 }
 
 /** Few retries, so that an outage is reported. */

@@ -1,11 +1,11 @@
 /** Keeps a fleet's sources and sinks connected, and reports their outages. In a cluster, the holder of the first partition runs them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
-import { hostId } from '../../../platform/host-address.ts';
+import { NatsClient } from '../../../runtime/nats/index.ts';
 import { unlessAborted } from '../abort.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import { haltsOf } from '../monitoring.ts';
-import { partitionHost } from '../names.ts';
+import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
 import { loadKafka } from './kafka.ts';
 import { runSink, runSource, type Transfer } from './transfer.ts';
@@ -25,6 +25,7 @@ interface Connector {
 export async function startTopics(context: BackendContext, fleet: StartedFleet): Promise<Pick<RunningFleet, 'readiness'>> {
   const { name, sources, sinks } = context.definition;
   if ([...sources, ...sinks].some((one) => 'kafka' in one)) await loadKafka();
+  if ([...sources, ...sinks].some((one) => 'nats' in one)) await NatsClient.checkInstalled();
   const connectors: Connector[] = [
     ...sources.map((one) => ({ ...identify(name, 'source', one), run: (how: Transfer) => runSource(one, how) })),
     ...sinks.map((one) => ({ ...identify(name, 'sink', one), run: (how: Transfer) => runSink(one, how) })),
@@ -51,12 +52,8 @@ function identify(fleet: string, role: string, topic: Source): Pick<Connector, '
 async function keepConnected(connector: Connector, context: BackendContext, fleet: StartedFleet): Promise<void> {
   const { signal } = context.stopping;
   let retryMs = POLL_MS;
-  const report = (level: 'info' | 'warn', detail: string): void => {
-    if (context.report !== undefined) context.report({ kind: 'topic', level, detail });
-    else if (level === 'warn') process.emitWarning(detail, 'SkeinWarning');
-  };
   const onHealthy = (): void => {
-    if (connector.problem !== undefined) report('info', `${connector.label} has recovered`);
+    if (connector.problem !== undefined) report(context, 'info', `${connector.label} has recovered`);
     [connector.problem, retryMs] = [undefined, POLL_MS];
   };
   while (!signal.aborted) {
@@ -65,7 +62,7 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
       else await runSession(connector, context, fleet, onHealthy);
     } catch (error) {
       const problem = `${connector.label} has failed, and is retried: ${describeError(error)}`;
-      if (problem !== connector.problem) report('warn', problem);
+      if (problem !== connector.problem) report(context, 'warn', problem);
       [connector.problem, retryMs] = [problem, Math.min(2 * retryMs, RETRY_MS_MAX)];
     }
     await sleep(retryMs, undefined, { signal }).catch(() => {});
@@ -82,7 +79,7 @@ async function runSession(
   const ended = new AbortController();
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
   const watch = setInterval(() => fleet.isLeader?.() === false && ended.abort(), POLL_MS);
-  const scopes = ['global', `agent/${definition.name}`, `host/${hostId('flow', partitionHost(definition.name, 0))}`];
+  const scopes = fleetHaltScopes(definition.name);
   const unhalted = async (): Promise<void> => {
     signal.throwIfAborted();
     while (haltsOf(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
@@ -95,7 +92,8 @@ async function runSession(
   };
   try {
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();
-    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted, defer };
+    const warn = (detail: string): void => report(context, 'warn', detail);
+    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted, defer, warn };
     await unlessAborted(Promise.race([run(transfer), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -105,7 +103,17 @@ async function runSession(
   }
 }
 
-/** The Kafka client wraps the cause in a list of its attempts. */
+function report(context: BackendContext, level: 'info' | 'warn', detail: string): void {
+  if (context.report !== undefined) context.report({ kind: 'topic', level, detail });
+  else if (level === 'warn') process.emitWarning(detail, 'SkeinWarning');
+}
+
+/** The Kafka client wraps the cause in a list of its attempts, and in errors that name only the broker. */
 function describeError(error: unknown): string {
-  return error instanceof AggregateError && error.errors.length > 0 ? describeError(error.errors.at(-1)) : messageOf(error);
+  if (error instanceof AggregateError && error.errors.length > 0) return describeError(error.errors.at(-1));
+  const [message, cause] = [
+    messageOf(error),
+    error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '',
+  ];
+  return message.includes(cause) ? message : `${message} (${cause})`;
 }

@@ -1,17 +1,18 @@
 /** Moves records into and out of a fleet. A position is stored only after the other side has made the records durable. */
 import { isUtf8 } from 'node:buffer';
-import { InvalidDataError, messageOf } from '../../../core/kernel/index.ts';
+import { InvalidDataError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
 import type { FlowOutput } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { InvalidRecord } from '../compose.ts';
 import { connectInHome } from '../connection.ts';
+import { CURSOR_ROOM } from '../core/index.ts';
 import { consume, type OutputLog } from '../subscriptions.ts';
 import { userFields } from '../users/methods.ts';
 import { jetStreamPublisher, readJetStream } from './jetstream.ts';
 import { kafkaPublisher, readKafka } from './kafka.ts';
-import type { Deliver, Session, Sink, Source, TopicRecord } from './types.ts';
+import type { Deliver, Positions, ReportGap, Session, Sink, Source, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;
 const KEPT_BYTES_MAX = 1_048_576;
@@ -19,14 +20,15 @@ const KEPT_BYTES_MAX = 1_048_576;
 export interface Transfer extends Session, Pick<BackendContext, 'definition' | 'how'> {
   readonly label: string;
   readonly fleet: StartedFleet;
+  readonly warn: (detail: string) => void;
   /** Resolves once no halt covers the fleet, and rejects if the session has ended. */
   readonly unhalted: () => Promise<void>;
 }
 
 export async function runSource(source: Source, transfer: Transfer): Promise<void> {
-  const deliver = deliverer(source, transfer);
-  if ('kafka' in source) return readKafka(source, transfer, deliver);
-  if ('nats' in source) return readJetStream(source, transfer, deliver);
+  const [deliver, reportGap] = [deliverer(source, transfer), gapReporter(source, transfer)];
+  if ('kafka' in source) return readKafka(source, transfer, deliver, reportGap);
+  if ('nats' in source) return readJetStream(source, transfer, deliver, reportGap, positionsOf(transfer));
   const [{ home, store, nats, security }, { fleet }] = [transfer.how, source];
   const { connection } =
     store === undefined
@@ -40,13 +42,16 @@ export async function runSource(source: Source, transfer: Transfer): Promise<voi
     value: Buffer.from(JSON.stringify(data)),
     traceparent,
   });
-  return readPages(connection.outputLog(connection.fleet.outputs), source, transfer, (page) => deliver(page.map(toRecord)));
+  return readPages(connection.outputLog(connection.fleet.outputs), source, transfer, reportGap, (page) =>
+    deliver(page.map(toRecord)),
+  );
 }
 
 export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
   const publish = await ('kafka' in sink ? kafkaPublisher(sink, transfer) : jetStreamPublisher(sink, transfer));
   const { orderingKey } = sink.contract;
-  await readPages(transfer.fleet.log, sink, transfer, async (page) => {
+  const stop: ReportGap = (what) => Promise.reject(new Error(`${what}: give the sink a new "name" to continue without them`));
+  await readPages(transfer.fleet.log, sink, transfer, stop, async (page) => {
     await transfer.unhalted();
     const records = page.map(({ message: { id, type, data, traceparent } }) => {
       const key = (orderingKey === null ? null : (data as Record<string, unknown>)[orderingKey]) ?? id;
@@ -89,11 +94,34 @@ function deliverer({ contract }: Source, { name, label, definition, fleet, unhal
   };
 }
 
+/** A gap becomes a dead letter, like a record of which no copy was kept. */
+function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn }: Transfer): ReportGap {
+  return async (what) => {
+    const problem = `${label} has a gap: ${what}`;
+    await unhalted();
+    await fleet.methods.send(
+      InvalidRecord,
+      { type: contract.type, problem, text: '' },
+      { key: `gap/${name}/${sha256Hex(what)}` },
+    );
+    warn(problem);
+  };
+}
+
+function positionsOf({ name, fleet }: Transfer): Positions {
+  const cursor = (key: string): string => `skein-source-${sha256Hex(`${name} ${key}`).slice(0, 24)}`;
+  return {
+    get: (key) => fleet.methods.host.ask(CURSOR_ROOM, cursor(key)) as Promise<number | null>,
+    advance: (key, position) => fleet.log.acknowledge(cursor(key), position),
+  };
+}
+
 /** Hands over each page of the contract's outputs before the cursor moves past it. */
 function readPages(
   log: OutputLog,
   { contract }: Source,
   session: Session,
+  reportGap: ReportGap,
   receive: (page: FlowOutput[]) => Promise<void>,
 ): Promise<void> {
   const page: FlowOutput[] = [];
@@ -103,7 +131,12 @@ function readPages(
     async read(after, wait, signal) {
       const outputs = await log.read(after, wait, signal);
       if (outputs.length === 0) session.onHealthy();
-      return outputs;
+      const joined = outputs.map((output, i) => ({ ...output, follows: outputs[i - 1]?.number ?? after }));
+      for (const [i, { number, follows: deleted = number - 1 }] of outputs.entries()) {
+        const first = joined[i]!.follows + 1;
+        if (first <= deleted) await reportGap(`outputs ${first} to ${deleted} were deleted before they were read`);
+      }
+      return joined;
     },
     async acknowledge(name, number) {
       if (page.length > 0) await receive(page.splice(0));

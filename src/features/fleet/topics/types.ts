@@ -58,6 +58,15 @@ export interface Session {
   readonly defer: (close: () => Promise<unknown>) => void;
 }
 
+/** Resolves once the loss of unread records is durably reported. `what` names them. */
+export type ReportGap = (what: string) => Promise<void>;
+
+/** Positions that the fleet stores. They never decrease. */
+export interface Positions {
+  get(key: string): Promise<number | null>;
+  advance(key: string, position: number): Promise<void>;
+}
+
 /** Resolves once every record is durable. */
 export type Deliver = (records: readonly TopicRecord[]) => Promise<void>;
 

@@ -1,0 +1,58 @@
+/**
+ * Finds the messages that a stream deleted before a source read them. The server moves a consumer past those without a trace, so the
+ * fleet stores its own position.
+ */
+import type { StreamAPI } from '@nats-io/jetstream';
+import type { Positions, ReportGap } from './types.ts';
+
+const LISTED_MAX = 100_000; // the server lists all deleted sequences in one response
+
+interface GapWatch {
+  /** Call it with the sequences of a batch, before they are acknowledged. */
+  pass(sequences: readonly number[]): Promise<void>;
+  /** Finds a gap that no message follows. */
+  idle(): Promise<void>;
+}
+
+/** `floor` is the sequence up to which the consumer has acknowledged, or 0. */
+export async function watchGaps(
+  streams: StreamAPI,
+  { stream, subject, floor }: { readonly stream: string; readonly subject: string; readonly floor: number },
+  reportGap: ReportGap,
+  positions: Positions,
+): Promise<GapWatch> {
+  const initial = await streams.info(stream);
+  const key = `${stream} ${initial.created}`; // a recreated stream repeats its sequence numbers
+  let position = (await positions.get(key)) ?? (floor || Math.max(0, initial.state.first_seq - 1));
+  let listed: readonly number[] = [];
+  await positions.advance(key, position);
+
+  const reportSkipped = async (read: ReadonlySet<number>, until: number): Promise<void> => {
+    const { config, state } = await streams.info(stream);
+    const isShared = config.subjects?.join(' ') !== subject;
+    if (isShared && config.retention !== 'limits') return; // other consumers delete messages by acknowledging them
+    const end = isShared ? Math.min(until, state.first_seq - 1) : until;
+    const holes = isShared && config.max_msgs_per_subject <= 0 ? (state.num_deleted ?? 0) : 0;
+    if (holes > 0 && holes <= LISTED_MAX && (holes !== listed.length || listed[0]! < state.first_seq))
+      listed = (await streams.info(stream, { deleted_details: true })).state.deleted ?? [];
+    const inside = listed.filter((seq) => seq > Math.max(position, end) && seq <= until && !read.has(seq));
+    const count = Math.max(0, end - position) - [...read].filter((seq) => seq <= end).length + inside.length;
+    if (count === 0) return;
+    const doubt = isShared ? ', and may have had other subjects' : '';
+    await reportGap(`${count} of the sequences ${position + 1} to ${until} were deleted before they were read${doubt}`);
+  };
+  const advance = async (sequences: readonly number[], until: number): Promise<void> => {
+    if (until <= position) return;
+    const read = new Set(sequences.filter((seq) => seq > position));
+    if (read.size < until - position) await reportSkipped(read, until);
+    await positions.advance(key, (position = until));
+  };
+  return {
+    pass: (sequences) => advance(sequences, Math.max(...sequences)),
+    async idle() {
+      const { last_seq: last } = (await streams.info(stream)).state;
+      const query = { seq: position + 1, next_by_subj: subject };
+      if (last > position && (await streams.getMessage(stream, query)) === null) await advance([], last);
+    },
+  };
+}
