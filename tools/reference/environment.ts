@@ -93,6 +93,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_EMBEDDINGS_LOCAL', 'A local embedding model instead: `true`, a name on the model hub, or a folder', 'off'],
       ['SKEIN_RERANKER', 'A local reranking model, in the same forms', 'off'],
       ['SKEIN_EMBEDDINGS_KEY', 'Bearer token for that URL', 'none'],
+      ['SKEIN_EMBEDDINGS_USD_PER_MILLION_TOKENS', "The price of the model, for a fleet's budget; 0 exempts it", 'none'],
       ['SKEIN_EMBEDDINGS_TIMEOUT_MS', 'How long a recall waits for the embedding of its query', '5000'],
       ['SKEIN_EMBEDDINGS_QUERY_PREFIX', 'Text that the model expects before a query', 'none'],
       ['SKEIN_EMBEDDINGS_DOCUMENT_PREFIX', 'Text that the model expects before a memory', 'none'],

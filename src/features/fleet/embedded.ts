@@ -19,7 +19,7 @@ import { localProbe } from './compose.ts';
 import { findFleet } from './connection.ts';
 import { hostFlags } from './flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
-import { FleetMemory } from './fleet-memory.ts';
+import { FleetMemory, limitedMemoryOptions } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
 import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
 import { memoryHost, partitionDirectory } from './names.ts';
@@ -43,7 +43,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
     for (const left of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
       process.emitWarning(`the fleet ${name} is encrypted, but ${left}`, 'SkeinWarning');
   const host = new FleetHost(name, definition.outputs, stopping);
-  const memory = new FleetMemory(home, name, definition.memoryOptions());
+  const memory = new FleetMemory(home, name, limitedMemoryOptions(definition, host.client));
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
   let opened: Flow | null = null;
   let stopIndexing: (() => Promise<void>) | null = null;

@@ -1,16 +1,19 @@
 /** The real memory behind `ctx.recall` and `ctx.learn`. It is created when an agent first uses it. */
+import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { memory } from '../../core/contracts/index.ts';
-import { ClosedError } from '../../core/kernel/index.ts';
+import { ClosedError, messageOf } from '../../core/kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
 import type { Memory, MemoryOptions } from '../memory/index.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
-import { memoryHost } from './names.ts';
-import type { Caller, RecallStore } from './recall.ts';
+import type { AgentCalls } from './mesh/gather-agents.ts';
+import { fleetHaltScopes, memoryHost } from './names.ts';
+import { type Caller, MEMORY_AGENT, type RecallStore } from './recall.ts';
+import type { FleetDefinition } from './types.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
 import { isUserScope, userScope } from '../memory/core/access.ts';
 import type { UserMemory } from './users/node-data.ts';
@@ -21,6 +24,35 @@ export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
 /** The memory belongs to one fleet, so `universal` means all of its agents. */
 const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
+
+/** The options of a running fleet's memory, whose embeddings are under the fleet's halts and budget. */
+export function limitedMemoryOptions(
+  { name, hasBudget, memoryOptions }: FleetDefinition,
+  flow: Promise<AgentCalls>,
+): Partial<MemoryOptions> {
+  let charged: Promise<unknown> = Promise.resolve();
+  const embeddingLimits: MemoryOptions['embeddingLimits'] = {
+    haltScopes: [...fleetHaltScopes(name), `agent/${MEMORY_AGENT}`, `agent/${name}:${MEMORY_AGENT}`],
+    async refusal() {
+      if (!hasBudget) return null;
+      await charged;
+      return (await (await flow).status()).budget?.exhausted === true ? `the budget of the fleet ${name} is exhausted` : null;
+    },
+    charge(model, spend) {
+      const entry = { embedded_with: model, usage: spend };
+      const written = flow
+        .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, entry }, randomUUID()))
+        .catch((error: unknown) =>
+          process.emitWarning(
+            `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${messageOf(error)}`,
+            'SkeinWarning',
+          ),
+        );
+      charged = charged.then(() => written);
+    },
+  };
+  return { ...memoryOptions(), embeddingLimits };
+}
 
 export class FleetMemory implements RecallStore, UserMemory {
   readonly pending: SweptRequests;

@@ -1,6 +1,9 @@
 /** The vectors of an open memory: follows its commits, and searches them if a model is configured. */
 import { setMaxListeners } from 'node:events';
+import { join } from 'node:path';
 import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../core/kernel/index.ts';
+import { withAncestors } from '../../core/protocol/halt-order.ts';
+import { HaltRegister } from '../../runtime/embedded/index.ts';
 import { embedderOptions } from './embeddings.ts';
 import { MemoryRefused } from './errors.ts';
 import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, Tracker, type TrackerOptions } from './io/index.ts';
@@ -15,16 +18,28 @@ export class Vectors {
   readonly #closing = new AbortController();
 
   /** Opens nothing. @throws InvalidOptionError */
-  constructor({ embeddings, similar, brief = false }: MemoryOptions, files: TrackerOptions) {
+  constructor(
+    { home, embeddings, embeddingLimits, similar, brief = false }: MemoryOptions,
+    files: TrackerOptions,
+    haltScopes: readonly string[],
+  ) {
     if (similar !== undefined && embeddings !== undefined && embeddings !== false)
       throw new InvalidOptionError(
         'openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them',
       );
     const embedder = similar === undefined ? embedderOptions(embeddings) : null;
+    const scopes = withAncestors(['global', ...haltScopes, ...(embeddingLimits?.haltScopes ?? [])]);
     setMaxListeners(0, this.#closing.signal);
     this.follower = new Tracker(files, () => this.#semantic?.wake());
     this.#semantic =
-      embedder === null ? null : new SemanticIndex(new Embedder(embedder), this.follower, this.#closing.signal, brief);
+      embedder === null
+        ? null
+        : new SemanticIndex(
+            new Embedder(embedder, () => describeHalt(home, scopes), embeddingLimits),
+            this.follower,
+            this.#closing.signal,
+            brief,
+          );
     this.similar = similar ?? this.#semantic ?? undefined;
   }
 
@@ -53,5 +68,15 @@ export class Vectors {
   close(): Promise<void> {
     this.#closing.abort(new Error('the memory is closed'));
     return this.follower.close();
+  }
+}
+
+function describeHalt(home: string, scopes: readonly string[]): string | null {
+  const register = new HaltRegister({ path: join(home, 'halt.db'), readOnly: true });
+  try {
+    const [halt] = register.read().inForce(scopes);
+    return halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
+  } finally {
+    register.close();
   }
 }

@@ -16,6 +16,8 @@ export interface EmbeddingsOptions {
   readonly model: string | EmbeddingModel;
   /** Sent to `url` as a bearer token. It is never stored or printed. */
   readonly apiKey?: string | undefined;
+  /** The price in US dollars, for a fleet's budget. Without it, only tokens count. With 0, the model is outside the budget. */
+  readonly usdPerMillionTokens?: number;
   /** How long a recall waits for the model before it uses keywords only, in milliseconds. Default: 5,000; at most 20,000. */
   readonly timeoutMs?: number;
   /** Put before each query, for models that expect it, such as `search_query: `. */
@@ -50,12 +52,16 @@ const RULES = {
     is.rule('the name of a model, or an AI SDK embedding model', (value) => isModel(value) || is.text(value, '') === null),
   ),
   apiKey: secret('printable ASCII without spaces', (value) => typeof value === 'string' && /^[!-~]*$/.test(value.trim())),
+  usdPerMillionTokens: is.rule(
+    'a number from 0 to 1,000,000',
+    (value) => typeof value === 'number' && value >= 0 && value <= 1e6,
+  ),
   timeoutMs: is.integer(1, TIMEOUT_MS_MAX),
   queryPrefix: is.string,
   documentPrefix: is.string,
 } satisfies OptionRules<EmbeddingsOptions>;
 
-const { url: _url, model: _model, apiKey: _apiKey, ...TUNING } = RULES;
+const { url: _url, model: _model, apiKey: _apiKey, usdPerMillionTokens: _price, ...TUNING } = RULES;
 const isLocalModel = (value: unknown): boolean => value === true || is.text(value, '') === null;
 const aLocal = is.shape<LocalEmbeddings>({
   ...TUNING,
@@ -92,6 +98,7 @@ export function embedderOptions(embeddings: Embeddings = fromEnvironment(process
   const { timeoutMs = TIMEOUT_MS, queryPrefix = '', documentPrefix = '' } = options;
   return {
     provider: 'local' in options ? localProvider(options.local) : providerOf(options),
+    usdPerMillionTokens: 'local' in options ? 0 : options.usdPerMillionTokens,
     timeoutMs,
     queryPrefix,
     documentPrefix,
@@ -111,6 +118,7 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
     ['url', 'SKEIN_EMBEDDINGS_URL'],
     ['model', 'SKEIN_EMBEDDINGS_MODEL'],
     ['apiKey', 'SKEIN_EMBEDDINGS_KEY'],
+    ['usdPerMillionTokens', 'SKEIN_EMBEDDINGS_USD_PER_MILLION_TOKENS'],
     ['timeoutMs', 'SKEIN_EMBEDDINGS_TIMEOUT_MS'],
     ['queryPrefix', 'SKEIN_EMBEDDINGS_QUERY_PREFIX'],
     ['documentPrefix', 'SKEIN_EMBEDDINGS_DOCUMENT_PREFIX'],
@@ -127,7 +135,7 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
   const given = variables.flatMap(([option, variable]) => {
     const text = env[variable] ?? '';
     if (text === '') return [];
-    const value = option === 'timeoutMs' && /^\d+$/.test(text) ? Number(text) : text;
+    const value = ['timeoutMs', 'usdPerMillionTokens'].includes(option) && /^\d*\.?\d+$/.test(text) ? Number(text) : text;
     const problem = RULES[option](value, variable);
     if (problem !== null) throw new InvalidOptionError(`the environment variable ${problem}`);
     return [[option, value] as const];

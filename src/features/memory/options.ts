@@ -7,6 +7,7 @@ import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../core/protocol/index.ts';
 import type { Consistency } from './consistency.ts';
 import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embeddings.ts';
+import type { EmbeddingAccount } from './io/vectors/embedder.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
@@ -45,6 +46,8 @@ export interface MemoryOptions {
   readonly shared?: Sharing;
   /** @internal The requests of a fleet that are not learned yet. Default: those in the state directory. */
   readonly unlearned?: () => Promise<readonly Unlearned[]>;
+  /** @internal The budget and the halt scopes of the fleet that owns the memory. */
+  readonly embeddingLimits?: EmbeddingAccount & { readonly haltScopes: readonly string[] };
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: a local model, an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
@@ -123,6 +126,7 @@ const RULES: OptionRules<MemoryOptions> = {
   redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`), // it may hold a password
   shared: is.object,
   unlearned: is.function,
+  embeddingLimits: is.object,
   bus: is.object,
   embeddings: anEmbeddings,
   reranker: aReranker,

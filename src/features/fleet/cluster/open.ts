@@ -17,6 +17,7 @@ import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './home.ts';
+import { limitedMemoryOptions } from '../fleet-memory.ts';
 import { joinCluster } from './join.ts';
 import { startMemory } from './memory.ts';
 import { MESH_LEDGER } from './mesh-ledger.ts';
@@ -56,7 +57,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const regions = plug(await startRegions(node, definition, how));
       plug(await startHistory(node, definition.retention, regions.stores));
       const control = plug(await startControl(node));
-      const memory = plug(await startMemory(node, definition, stopping.signal, regions.own));
+      const limited = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
+      const memory = plug(await startMemory(node, limited, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
       const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
       const partitions = plug(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));

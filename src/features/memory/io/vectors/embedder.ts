@@ -10,6 +10,7 @@ const DIVISIBLE_BYTES = 96; // a shorter text is not rejected for its length
 const REQUEST_TIMEOUTS = 12; // a request in the background may take this many times as long as a recall
 const GROW_AFTER = 64; // successful requests, after which a reduced batch size doubles
 const SAME_COSINE = 0.98; // one model's results vary slightly with the batch and the hardware
+const BYTES_PER_TOKEN = 4; // for a provider that reports no usage
 const PROBE = 'The quick brown fox jumps over the lazy dog.';
 const OTHER_PROBE = 'Prices rose by three percent last year.';
 
@@ -19,6 +20,15 @@ export interface EmbedderOptions {
   readonly documentPrefix: string;
   /** How long a recall waits. */
   readonly timeoutMs: number;
+  /** 0 for a free model, undefined if the price is not known. */
+  readonly usdPerMillionTokens: number | undefined;
+}
+
+/** The budget that pays for requests. */
+export interface EmbeddingAccount {
+  /** Why no request may start, or null. */
+  refusal(): Promise<string | null>;
+  charge(model: string, spend: { readonly tokens: number; readonly usd: number }): void;
 }
 
 /** Identifies a model by its vector for a fixed text too, because a server can change the model behind a name. */
@@ -31,11 +41,16 @@ export class Embedder {
   readonly options: EmbedderOptions;
   /** Vectors that were made under another name are not comparable. */
   readonly name: string;
+  readonly #halt: () => string | null;
+  readonly #account: EmbeddingAccount | undefined;
   #batchMax = BATCH_MAX;
   #successes = 0;
   #rejections = 0;
 
-  constructor(options: EmbedderOptions) {
+  /** `halt` describes the halt in force, if any. */
+  constructor(options: EmbedderOptions, halt: () => string | null, account: EmbeddingAccount | undefined) {
+    this.#halt = halt;
+    this.#account = options.usdPerMillionTokens === 0 ? undefined : account;
     this.options = options;
     this.name = JSON.stringify([options.provider.model, options.documentPrefix]);
   }
@@ -136,10 +151,22 @@ export class Embedder {
 
   async #request(texts: readonly string[], signal: AbortSignal): Promise<readonly Vector[]> {
     const { provider, timeoutMs } = this.options;
-    const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) => provider.embed(texts, bounded));
+    const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) => this.#send(texts, bounded));
     if (!Array.isArray(vectors) || vectors.length !== texts.length || !vectors.every(isVector))
       throw new EmbeddingError('input', `${provider.label} did not return one vector of numbers for each text`);
     return vectors.map((vector) => quantize(Array.from(vector)));
+  }
+
+  async #send(texts: readonly string[], signal: AbortSignal): Promise<unknown> {
+    const { provider, usdPerMillionTokens = 0 } = this.options;
+    const refusal = (await this.#account?.refusal()) ?? this.#halt();
+    if (refusal !== null) throw new EmbeddingError('unavailable', `embedding is paused: ${refusal}`);
+    signal.throwIfAborted();
+    return provider.embed(texts, signal, (reported) => {
+      const isReported = typeof reported === 'number' && Number.isSafeInteger(reported) && reported > 0;
+      const tokens = isReported ? reported : Math.ceil(Buffer.byteLength(texts.join('')) / BYTES_PER_TOKEN);
+      this.#account?.charge(provider.model, { tokens, usd: (tokens * usdPerMillionTokens) / 1e6 });
+    });
   }
 
   /** Rejects after `ms`, or when `signal` is aborted, even if `work` ignores its signal. */

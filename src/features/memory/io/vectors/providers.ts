@@ -13,10 +13,10 @@ export interface EmbeddingModel {
   /** How many texts one call may have. */
   readonly maxEmbeddingsPerCall?: PromiseLike<number | undefined> | number | undefined;
   /** Returns one vector for each of `values`. */
-  doEmbed(options: {
-    values: string[];
-    abortSignal?: AbortSignal;
-  }): PromiseLike<{ readonly embeddings: readonly (readonly number[])[] }>;
+  doEmbed(options: { values: string[]; abortSignal?: AbortSignal }): PromiseLike<{
+    readonly embeddings: readonly (readonly number[])[];
+    readonly usage?: { readonly tokens: number } | undefined;
+  }>;
 }
 
 export interface Provider {
@@ -24,8 +24,8 @@ export interface Provider {
   /** The subject of an error message. It contains no secret. */
   readonly label: string;
   readonly batchMax: EmbeddingModel['maxEmbeddingsPerCall'];
-  /** The vectors as they were received, not yet validated. @throws EmbeddingError */
-  embed(texts: readonly string[], signal: AbortSignal): Promise<unknown>;
+  /** The vectors as they were received, not yet validated. `onUsage` gets the tokens that a billable answer reports. @throws EmbeddingError */
+  embed(texts: readonly string[], signal: AbortSignal, onUsage: (tokens: unknown) => void): Promise<unknown>;
 }
 
 export class EmbeddingError extends Error {
@@ -72,10 +72,14 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
     model,
     label,
     batchMax: undefined,
-    async embed(texts, signal) {
+    async embed(texts, signal, onUsage) {
       const [response, text] = await post(texts, signal);
       const body = parsed(text);
-      if (response.ok) return inOrder(body?.['data']);
+      if (response.ok) {
+        const usage = Object(body?.['usage']) as Record<string, unknown>;
+        onUsage(usage['total_tokens'] ?? usage['prompt_tokens']);
+        return inOrder(body?.['data']);
+      }
       const detail = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), explanationOf(body));
       throw statusError(label, response.status, detail, response.headers.get('retry-after'));
     },
@@ -88,9 +92,11 @@ export function sdkProvider(model: EmbeddingModel): Provider {
     model: model.modelId,
     label,
     batchMax: model.maxEmbeddingsPerCall,
-    async embed(texts, abortSignal) {
+    async embed(texts, abortSignal, onUsage) {
       try {
-        return (await model.doEmbed({ values: [...texts], abortSignal })).embeddings;
+        const { embeddings, usage } = await model.doEmbed({ values: [...texts], abortSignal });
+        onUsage(usage?.tokens);
+        return embeddings;
       } catch (error) {
         // The SDK's messages can quote a key, and only the model knows which text that is.
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
