@@ -17,7 +17,6 @@ import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryTable } from './activities.ts';
 import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { ownScopes } from '../../platform/halt/host-halts.ts';
 import { gateInForce } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
@@ -82,11 +81,11 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const id = idOf(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
-  const vectors = new Vectors(
-    options,
-    { path: join(home, 'memory', `${identity.name}.vectors`), keys, records },
-    ownScopes(realm, identity.name, undefined),
-  );
+  const vectors = new Vectors(options, { path: join(home, 'memory', `${identity.name}.vectors`), keys, records }, [
+    `host/${id}`,
+    `host/${realm}/${id}`,
+    `host/${realm}/${identity.name}`,
+  ]);
   const index = new MemoryIndex({ path: keys === null ? path : null, records, followers: [vectors.follower] });
   const metrics = new MemoryMetrics();
   const streams = new StreamBus(options);

@@ -12,10 +12,10 @@ export interface EmbeddingModel {
   readonly modelId: string;
   /** How many texts one call may have. */
   readonly maxEmbeddingsPerCall?: PromiseLike<number | undefined> | number | undefined;
-  /** Returns one vector for each of `values`. */
+  /** Returns one vector for each of `values`, and optionally `usage.tokens`. */
   doEmbed(options: { values: string[]; abortSignal?: AbortSignal }): PromiseLike<{
     readonly embeddings: readonly (readonly number[])[];
-    readonly usage?: { readonly tokens: number } | undefined;
+    readonly usage?: unknown;
   }>;
 }
 
@@ -95,7 +95,7 @@ export function sdkProvider(model: EmbeddingModel): Provider {
     async embed(texts, abortSignal, onUsage) {
       try {
         const { embeddings, usage } = await model.doEmbed({ values: [...texts], abortSignal });
-        onUsage(usage?.tokens);
+        onUsage((Object(usage) as { readonly tokens?: unknown }).tokens);
         return embeddings;
       } catch (error) {
         // The SDK's messages can quote a key, and only the model knows which text that is.
