@@ -7,6 +7,7 @@ import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/inde
 import type { MeshClock } from '../mesh/alarm.ts';
 import { ledgerEntry, PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';
+import { packFrame, unpackFrame } from './mesh-frames.ts';
 import { appendToLedger } from './mesh-ledger.ts';
 import type { RunningRoot } from './mesh-root.ts';
 import { MeshTables, type RootLease } from './mesh-tables.ts';
@@ -23,7 +24,9 @@ type LinkHandlers = Parameters<MeshLink['start']>[0];
 
 interface Post {
   readonly to: 'root' | 'sector';
-  readonly frame: Frame;
+  readonly frame: Frame | string;
+  /** Sent with pings. A node of an earlier release does not say it, and gets plain frames. */
+  readonly unpacks?: true;
 }
 
 /** It does nothing, and stores nothing, until it is started. */
@@ -34,6 +37,8 @@ export class ClusterMeshLink implements MeshLink {
   readonly #clock: MeshClock;
   readonly #retention: Retention | undefined;
   readonly #closed = new AbortController();
+  /** The sessions that read compressed frames. */
+  #unpacking = new Set<string>();
   readonly #elect = oneAtATime(
     () => this.#followLease(),
     (error) => this.#report("reading the lease of the mesh's root", error),
@@ -125,6 +130,7 @@ export class ClusterMeshLink implements MeshLink {
       if (isCandidate || wasOwn) void node.announce();
     }
     this.#root?.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
+    this.#unpacking = new Set(this.#sectors().flatMap(({ session }) => (this.#unpacking.has(session) ? session : [])));
     const hasChanged = lease?.term !== this.#lease?.term;
     this.#lease = lease;
     if (hasChanged && lease !== null) handlers.onRootChanged();
@@ -152,14 +158,17 @@ export class ClusterMeshLink implements MeshLink {
     this.#node.report('info', `this node is now the root of the mesh (term ${term})`);
   }
 
-  #post(session: string, post: Post): void {
-    if (session === this.#node.session) queueMicrotask(() => this.#receive(post, session));
-    else this.#node.post(session, post);
+  #post(session: string, post: Post & { readonly frame: Frame }): void {
+    if (session === this.#node.session) return queueMicrotask(() => this.#receive(post, session));
+    const frame = this.#unpacking.has(session) ? packFrame(post.frame) : post.frame;
+    this.#node.post(session, { ...post, frame, ...(post.frame.ping !== undefined && { unpacks: true }) });
   }
 
   /** A frame of a former root or of a dead node is dropped. If that is a mistake, its sender repeats it. */
-  #receive({ to, frame }: Post, from: string): void {
+  #receive({ to, frame: packed, unpacks }: Post, from: string): void {
     if (this.#closed.signal.aborted) return;
+    if (unpacks === true) this.#unpacking.add(from);
+    const frame = unpackFrame(packed);
     if (to === 'sector') return from === this.#lease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
     const sector = this.#sectors().find(({ session }) => session === from);
     if (sector !== undefined) this.#root?.handle({ type: 'frame', node: sector.name, frame });

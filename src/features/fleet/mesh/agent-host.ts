@@ -31,7 +31,7 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
     report: (input) => driver.handle(input),
     vetoOf({ id, action, payload }) {
       const reason = guard.vetoOf({ id, type: action, payload })(agent);
-      return () => reason;
+      return reason === null ? null : () => reason;
     },
   });
   const perform = (effect: HostEffect): void => {

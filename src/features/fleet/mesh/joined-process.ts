@@ -69,10 +69,7 @@ export class JoinedProcess {
       clock,
       spinLimitMs: Infinity,
       spend: this.#reports.add,
-      vetoOf:
-        ({ run }) =>
-        (member) =>
-          this.#vetoes.get(run)?.get(member) ?? null,
+      vetoOf: ({ run }) => (this.#vetoes.has(run) ? (member) => this.#vetoes.get(run)?.get(member) ?? null : null),
       report: (input) => this.#driver.handle(input),
       warn: (detail) => this.#onError(new Error(detail)),
     });

@@ -16,8 +16,8 @@ export interface RunnerOptions {
   readonly actions: readonly Contract[];
   readonly clock: MeshClock;
   readonly spinLimitMs: number;
-  /** Asked right before a batch of `prepare` or `commit` calls: why a member may not, or null. */
-  readonly vetoOf: (operation: HostOperation) => (member: string) => string | null;
+  /** Asked right before a batch of `prepare` or `commit` calls: why a member may not, or null. Null if all may. */
+  readonly vetoOf: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
   readonly spend: (id: string, spend: Required<Spend>) => void;
   /** An error that is part of no outcome. */
@@ -31,6 +31,7 @@ interface Run {
   /** Why the payload violates this process's contract. */
   readonly invalid: string | null;
   readonly seats: Map<string, Seat>;
+  staged?: { readonly names: readonly string[]; readonly seats: readonly Seat[] };
 }
 
 export class Runner {
@@ -51,15 +52,12 @@ export class Runner {
     const run = this.#runOf(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
     if (effect.type === 'abort') return this.#abort(this.#seatsOf(run, effect.names), effect.reason);
-    const veto = this.#options.vetoOf(run.operation);
-    const seats = this.#seatsOf(run, effect.names).filter(({ member }) => {
-      const reason = run.invalid ?? veto(member);
-      if (reason !== null) this.#options.report({ type: 'refused', run: run.operation.run, name: member, reason: brief(reason) });
-      return reason === null;
-    });
-    for (const { context } of seats) context.at = effect.at;
+    const named = run.staged?.names === effect.names ? run.staged.seats : this.#seatsOf(run, effect.names);
+    if (named !== run.staged?.seats) for (const { context } of named) context.at = effect.at;
+    if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: named });
+    const seats = this.#permitted(run, named);
     if (effect.type === 'prepare') this.#prepare(run, seats);
-    else this.#commit(run, seats, effect.quietUntil);
+    else this.#commit(seats, effect.quietUntil);
   }
 
   /** Aborts what is open. Resolves when the calls of `abort` that this starts have ended. */
@@ -68,6 +66,16 @@ export class Runner {
     for (const release of this.#releases) release();
     for (const run of this.#runs.values()) this.#end(run, reason);
     await Promise.all(this.#aborting);
+  }
+
+  #permitted({ operation, invalid }: Run, seats: readonly Seat[]): readonly Seat[] {
+    const veto = invalid === null ? this.#options.vetoOf(operation) : () => invalid;
+    if (veto === null) return seats;
+    return seats.filter(({ member }) => {
+      const reason = veto(member);
+      if (reason !== null) this.#options.report({ type: 'refused', run: operation.run, name: member, reason: brief(reason) });
+      return reason === null;
+    });
   }
 
   #prepare({ operation: { run }, payload }: Run, seats: readonly Seat[]): void {
@@ -84,31 +92,57 @@ export class Runner {
     );
   }
 
-  #commit({ operation: { run }, payload }: Run, seats: readonly Seat[], quietUntil: number): void {
-    const { handlers, report, clock } = this.#options;
-    const reportCommit = ({ member, calledAt }: Seat): void => report({ type: 'committed', run, name: member, calledAt });
-    const held: Seat[] = [];
+  /** Makes one pass over the members at T. Their reports follow at `quietUntil`. */
+  #commit(seats: readonly Seat[], quietUntil: number): void {
+    const { clock, spinLimitMs } = this.#options;
     const release = (): void => {
-      if (this.#releases.delete(release)) held.forEach(reportCommit);
+      if (!this.#releases.delete(release)) return;
+      for (const seat of seats) {
+        seat.isHeld = false;
+        if (seat.state === 'committed') this.#reportCommit(seat);
+      }
     };
     this.#releases.add(release);
-    this.#callEach(
-      seats,
-      (seat) => {
-        seat.state = 'committing';
-        seat.calledAt = clock();
-        return handlers.commit(payload, seat.prepared, seat.context);
-      },
-      (seat, isOk, value) => {
-        seat.state = 'committed';
-        if (!isOk) report({ type: 'threw', run, name: seat.member, calledAt: seat.calledAt, ...describeFailure(value) });
-        else if (this.#releases.has(release)) held.push(seat);
-        else reportCommit(seat);
-      },
+    forEachWithin(seats, spinLimitMs, this.#callCommit, (seat) =>
+      this.#endCommit(seat, describeFailure(spinReason(spinLimitMs))),
     );
     const quietMs = quietUntil - clock();
     if (quietMs > 0) setTimeout(release, quietMs);
     else release();
+  }
+
+  /** One function for all operations, so that it is not compiled again at each T. */
+  readonly #callCommit = (seat: Seat): void => {
+    const { handlers, clock } = this.#options;
+    seat.state = 'committing';
+    seat.calledAt = clock();
+    try {
+      const value = handlers.commit(seat.run.payload, seat.prepared, seat.context);
+      if (isThenable(value)) this.#awaitCommit(seat, value);
+      else this.#endCommit(seat, null);
+    } catch (error) {
+      this.#endCommit(seat, describeFailure(error));
+    }
+  };
+
+  #awaitCommit(seat: Seat, commit: unknown): void {
+    Promise.resolve(commit).then(
+      () => this.#endCommit(seat, null),
+      (error: unknown) => this.#endCommit(seat, describeFailure(error)),
+    );
+  }
+
+  #endCommit(seat: Seat, failure: Seat['failure']): void {
+    seat.state = 'committed';
+    seat.failure = failure;
+    if (!seat.isHeld) this.#reportCommit(seat);
+  }
+
+  #reportCommit({ run: { operation }, member: name, calledAt, failure }: Seat): void {
+    const { run } = operation;
+    this.#options.report(
+      failure === null ? { type: 'committed', run, name, calledAt } : { type: 'threw', run, name, calledAt, ...failure },
+    );
   }
 
   /** A member whose `prepare` still runs comes here again when that has ended. */
@@ -151,8 +185,7 @@ export class Runner {
     const attempt = (seat: Seat): void => {
       try {
         const value = call(seat);
-        const isAsync = typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
-        if (!isAsync) return void (values[ended.push(seat) - 1] = value);
+        if (!isThenable(value)) return void (values[ended.push(seat) - 1] = value);
         Promise.resolve(value).then(
           (settled) => onEnd(seat, true, settled),
           (error: unknown) => onEnd(seat, false, error),
@@ -161,8 +194,7 @@ export class Runner {
         errors.set(seat, error);
       }
     };
-    const spun = `it blocked the process for more than ${spinLimitMs} ms (spinLimitMs), and was interrupted`;
-    forEachWithin(seats, spinLimitMs, attempt, (seat) => errors.set(seat, spun));
+    forEachWithin(seats, spinLimitMs, attempt, (seat) => errors.set(seat, spinReason(spinLimitMs)));
     ended.forEach((seat, index) => errors.has(seat) || onEnd(seat, true, values[index]));
     for (const [seat, error] of errors) onEnd(seat, false, error);
   }
@@ -202,6 +234,14 @@ export function brief(reason: string): string {
   return reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}...`.toWellFormed() : reason.toWellFormed();
 }
 
+function isThenable(value: unknown): boolean {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+}
+
+function spinReason(limitMs: number): string {
+  return `it blocked the process for more than ${limitMs} ms (spinLimitMs), and was interrupted`;
+}
+
 function describeFailure(error: unknown): { readonly reason: string; readonly conflict: ConflictType | undefined } {
   return { reason: brief(messageOf(error)), conflict: conflicts.get(error as object) };
 }
@@ -224,7 +264,11 @@ class Seat {
   readonly context: Context;
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
   prepared: unknown;
-  calledAt = 0;
+  /** Not an integer at first: V8 would change the layout of every seat when it gets a fraction, at T. */
+  calledAt = Number.NaN;
+  /** Whether the report of its commit is still held back. */
+  isHeld = true;
+  failure: ReturnType<typeof describeFailure> | null = null;
   abortReason: string | null = null;
   /** Made on first use: most members never read their signal. */
   #controller: AbortController | null = null;

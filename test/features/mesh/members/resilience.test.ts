@@ -79,6 +79,17 @@ it('a result waits until the breakers are stored, and a restarted node keeps the
   expect(world.answer(({ type }) => type === 'store-sector').record.breakers).toEqual([]);
 });
 
+it('a large batch commits a member that prepares after the decision, and none that has left since', () => {
+  const { world, members, hosts } = mesh({ a: 150 });
+  members.a[0].takesMs = 5_000;
+  const id = world.ask('a', { marginMs: 2_000 });
+  world.run(4_500);
+  expect(world.records.get(id).decision.reason).toBe('149 of 150 members prepared');
+  hosts.a.input({ type: 'leave', name: 'a1' });
+  expect(world.resultOf(id).counts).toMatchObject({ inWindow: 149, aborted: 1 });
+  expect(names(world.callsOf(id, 'commit'))).toEqual([...names(members.a).slice(2), 'a0']);
+});
+
 it('a conflict quarantines its member at once, and opens no breaker', () => {
   const { world, members, status } = mesh({ a: 30, b: 10 });
   set(members.b, { prepare: 'throw', conflict: 'HASH_MISMATCH' });

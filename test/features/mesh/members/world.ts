@@ -99,7 +99,8 @@ export class World {
       if (effect.type === 'send')
         this.#carry(delayMs, effect.frame, (frame) => this.nodes.get(node).input({ type: 'host-frame', host: key, frame }));
       else if (effect.type === 'name-taken') host.taken.push(...effect.names);
-      else if (effect.operation) for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
+      else if (effect.operation && effect.type !== 'stage')
+        for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
     });
     this.nodes.get(node).hosts.set(key, Object.assign(host, { key, node, delayMs, taken: [] }));
     for (const { name, actions = ['switch'], labels, prepareMs } of specs.values())

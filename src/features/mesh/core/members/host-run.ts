@@ -11,7 +11,7 @@ const ABORT_WAIT_MS = 5_000;
 const START_GRAIN_MS = 4;
 /** Reporting a batch costs many times the CPU of committing it, so a large batch is reported this long after T. */
 const QUIET_MS = 100;
-const QUIET_MEMBERS_MIN = 100;
+const LARGE_BATCH_MIN = 100;
 
 interface Participant {
   readonly startAt: number;
@@ -19,6 +19,11 @@ interface Participant {
   readonly result: { -readonly [Key in keyof HostResult]: HostResult[Key] };
   phase: 'waiting' | 'preparing' | 'prepared' | 'committing' | 'aborting' | 'done';
   startedAt: number;
+}
+
+interface Batch {
+  readonly members: readonly Participant[];
+  readonly names: readonly string[];
 }
 
 export class HostRun {
@@ -31,6 +36,10 @@ export class HostRun {
   readonly #commitLeadMs: number;
   /** Prepared members that have not been told to commit. */
   #ready: Participant[] = [];
+  /** A large batch that is worked out before T: at T, each pass over it would delay the commits of every host on the machine. */
+  #staged: Batch | null = null;
+  /** Told to commit. For the same reason, their `phase` is updated only when it is next needed. */
+  readonly #told: Batch[] = [];
   #isCommitting = false;
   #send: (message: HostToSector) => void;
   #at: number | null;
@@ -89,12 +98,17 @@ export class HostRun {
 
   leave(name: string): void {
     const member = this.#participants.get(name);
-    if (member !== undefined && isUncommitted(member)) this.#withdraw(member, 'aborted', 'the member left');
+    this.#markCommitting();
+    if (member === undefined || !isUncommitted(member)) return;
+    if (this.#staged !== null) this.#ready = [...this.#staged.members, ...this.#ready];
+    this.#staged = null;
+    this.#withdraw(member, 'aborted', 'the member left');
   }
 
   answer(input: Extract<HostInput, { run: string }>, now: number): void {
     const member = this.#participants.get(input.name);
     if (member === undefined) return;
+    this.#markCommitting();
     const { phase, result } = member;
     if (input.type === 'aborted') {
       if (phase === 'aborting') this.#finish(member);
@@ -125,6 +139,7 @@ export class HostRun {
   poll(now: number, effects: HostEffect[]): void {
     const { operation } = this;
     if (now >= this.#commitAt()) this.#commit(effects);
+    else if (this.#phase === 'armed' && this.#commitLeadMs === 0) this.#stage(effects);
     if (now >= this.#until) this.#endPhase(now);
     const names: string[] = [];
     while (this.#queue.length > 0 && this.#queue.at(-1)!.startAt <= now + START_GRAIN_MS) {
@@ -153,18 +168,35 @@ export class HostRun {
   }
 
   #commitAt(): number {
-    return this.#phase === 'armed' && this.#ready.length > 0 ? this.#until - this.#commitLeadMs : Infinity;
+    const isDue = this.#phase === 'armed' && (this.#staged !== null || this.#ready.length > 0);
+    return isDue ? this.#until - this.#commitLeadMs : Infinity;
+  }
+
+  #stage(effects: HostEffect[]): void {
+    if (this.#staged !== null || this.#ready.length < LARGE_BATCH_MIN) return;
+    this.#staged = this.#takeReady();
+    effects.push({ type: 'stage', operation: this.operation, names: this.#staged.names, at: this.#until });
   }
 
   #commit(effects: HostEffect[]): void {
-    const members = this.#ready.filter((member) => member.phase === 'prepared');
-    this.#ready = [];
-    if (members.length === 0) return;
-    for (const member of members) member.phase = 'committing';
-    this.#isCommitting = true;
-    const [names, at] = [members.map(({ result }) => result.name), this.#until];
-    const isQuiet = names.length >= QUIET_MEMBERS_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
-    effects.push({ type: 'commit', operation: this.operation, names, at, quietUntil: isQuiet ? at + QUIET_MS : -Infinity });
+    const isQuiet = this.#prepared >= LARGE_BATCH_MIN && this.#commitTimeoutMs > 2 * QUIET_MS;
+    const [at, quietUntil] = [this.#until, isQuiet ? this.#until + QUIET_MS : -Infinity];
+    for (const batch of [this.#staged, this.#takeReady()]) {
+      if (batch === null || batch.names.length === 0) continue;
+      this.#told.push(batch);
+      this.#isCommitting = true;
+      effects.push({ type: 'commit', operation: this.operation, names: batch.names, at, quietUntil });
+    }
+    this.#staged = null;
+  }
+
+  #takeReady(): Batch {
+    const members = this.#ready.splice(0).filter((member) => member.phase === 'prepared');
+    return { members, names: members.map(({ result }) => result.name) };
+  }
+
+  #markCommitting(): void {
+    while (this.#told.length > 0) for (const member of this.#told.pop()!.members) member.phase = 'committing';
   }
 
   #voteAt(): number {
@@ -175,6 +207,7 @@ export class HostRun {
   #endPhase(now: number): void {
     if (this.#phase === 'open') return this.#close('missed', 'no decision arrived in time', false, now);
     if (this.#phase === 'armed') return this.#close('missed', 'it was not prepared at T', true, now);
+    this.#markCommitting();
     const reason = `commit did not return within ${this.#commitTimeoutMs} ms`;
     for (const member of this.#participants.values()) {
       if (member.phase === 'committing') Object.assign(member.result, { reason, fault: 'hung' });
@@ -187,6 +220,8 @@ export class HostRun {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
     this.#queue.length = 0;
+    if (this.#told.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
+    this.#markCommitting();
     for (const member of this.#participants.values()) {
       if (wasAwaited && member.phase === 'preparing' && now - member.startedAt > member.leadMs) member.result.fault = 'hung';
       if (!isUncommitted(member)) continue;

@@ -78,6 +78,8 @@ export type HostEffect =
   | { readonly type: 'name-taken'; readonly names: readonly string[] }
   /** Answer for each name with `prepared`, `threw` or `refused`. `at` is T on this clock, if it is known yet. */
   | { readonly type: 'prepare'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number | null }
+  /** A hint that needs no answer: a `commit` with this same array will probably follow at T. Never with a `commitLeadMs`. */
+  | { readonly type: 'stage'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number }
   /** It is T, which is `at` on this clock. Answer for each name with `committed`, `threw` or `refused`. */
   | {
       readonly type: 'commit';

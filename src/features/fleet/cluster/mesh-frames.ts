@@ -1,0 +1,17 @@
+/** Compresses the frames that list members, which are most of the traffic of a large mesh. */
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { Frame } from '../../mesh/core/index.ts';
+
+const MEMBERS_MIN = 10;
+
+/** Only lists are compressed: a payload may be large enough to stall the node, and its compressed size would reveal its content. */
+export function packFrame(frame: Frame): Frame | string {
+  const { members } = (frame.message ?? {}) as { readonly members?: unknown };
+  return Array.isArray(members) && members.length >= MEMBERS_MIN
+    ? deflateRawSync(JSON.stringify(frame)).toString('base64')
+    : frame;
+}
+
+export function unpackFrame(packed: Frame | string): Frame {
+  return typeof packed === 'string' ? (JSON.parse(inflateRawSync(Buffer.from(packed, 'base64')).toString()) as Frame) : packed;
+}
