@@ -1,4 +1,4 @@
-/** PostgreSQL and NATS with JetStream on free loopback ports, with random passwords. */
+/** PostgreSQL and NATS on free loopback ports, with random passwords. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -49,7 +49,7 @@ export async function startPostgres(workspace: Workspace): Promise<string> {
 export async function startNats(workspace: Workspace): Promise<string> {
   const [file, token] = [join(workspace.directory, 'nats.conf'), randomBytes(16).toString('hex')];
   writeFileSync(file, `host: "127.0.0.1"\nport: -1\nauthorization { token: "${token}" }\n`, { mode: 0o600 });
-  const server = workspace.start(join(natsDirectory!, 'nats-server'), ['-c', file, '--jetstream', '--store_dir', 'nats']);
+  const server = workspace.start(join(natsDirectory!, 'nats-server'), ['-c', file]);
   const [, address] = await server.waitFor(/client connections on (\S+)/);
   return `nats://${token}@${address}`;
 }

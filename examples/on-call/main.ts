@@ -3,8 +3,8 @@ import { constants } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 import { parseArgs } from 'node:util';
 import { KILL_POINTS } from './demo/kill.ts';
-import { Workspace } from '../cluster/processes.ts';
-import { missingServers } from '../cluster/servers.ts';
+import { Workspace } from './demo/processes.ts';
+import { missingServers } from './demo/servers.ts';
 import { play } from './demo/story.ts';
 import { startWorld } from './demo/world.ts';
 

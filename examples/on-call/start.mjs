@@ -18,7 +18,7 @@ if (missing.length > 0) {
 
 const copy = mkdtempSync(join(tmpdir(), 'skein-on-call-'));
 process.on('exit', () => rmSync(copy, { recursive: true, force: true }));
-for (const name of ['on-call', 'cluster']) cpSync(join(import.meta.dirname, '..', name), join(copy, name), { recursive: true });
+cpSync(import.meta.dirname, copy, { recursive: true });
 writeFileSync(join(copy, 'package.json'), '{ "type": "module" }\n');
 symlinkSync(join(import.meta.dirname, '../../..'), join(copy, 'node_modules'));
-await import(pathToFileURL(join(copy, 'on-call/main.ts')).href);
+await import(pathToFileURL(join(copy, 'main.ts')).href);

@@ -3,8 +3,8 @@ import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Child, Workspace } from '../../cluster/processes.ts';
-import { startNats, startPostgres } from '../../cluster/servers.ts';
+import type { Child, Workspace } from './processes.ts';
+import { startNats, startPostgres } from './servers.ts';
 import { git } from './shop.ts';
 
 const SKEIN = [...process.execArgv, fileURLToPath(import.meta.resolve('skein/bin'))];

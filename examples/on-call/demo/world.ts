@@ -7,7 +7,7 @@ import { connectFleet } from 'skein/fleet';
 import { startServers } from './cluster.ts';
 import { startGateway } from './gateway.ts';
 import { chooseVictim, type Point } from './kill.ts';
-import type { Workspace } from '../../cluster/processes.ts';
+import type { Workspace } from './processes.ts';
 import { createShop, type ModelRequest, startModel } from './shop.ts';
 
 export type World = Awaited<ReturnType<typeof startWorld>>;
