@@ -3,6 +3,7 @@ import type { Alert } from '../../../core/governance/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { Readiness } from '../health.ts';
 import { haltsOf, storeFailures } from '../monitoring.ts';
+import { fleetHaltScopes } from '../names.ts';
 import type { Node } from './node.ts';
 
 export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
@@ -10,7 +11,7 @@ export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
     const reasons = [
       ...node.notReady(),
       ...new Set(storeFailures(alerts)),
-      ...haltsOf(node.home, ['global', `agent/${node.fleet.name}`]),
+      ...haltsOf(node.home, fleetHaltScopes(node.fleet.name)),
     ];
     if (reasons.length > 0) return { status: 'not-ready', reasons };
   } catch (error) {
