@@ -35,6 +35,6 @@ export type {
   GatherResult,
 } from '../../platform/gather-types.ts';
 export { countOf } from './gather/tally.ts';
-export { GATHER_RULES } from './gather/options.ts';
+export { GATHER_RULES, invite } from './gather/options.ts';
 export { parseSentence, type Reading } from './sentences/grammar.ts';
 export type { Call, Scope } from './sentences/calls.ts';

@@ -76,7 +76,7 @@ export class SpendReports {
       value = Promise.reject(error);
     }
     if (typeof (value as Partial<PromiseLike<unknown>> | null)?.then !== 'function' && !this.#pending.has(id)) return value;
-    return Promise.resolve(value).finally(() => {
+    return Promise.resolve(value).finally((): unknown => {
       const pending = this.#pending.get(id);
       return pending && unlessAborted(pending, until?.signal).catch(() => {});
     });
