@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { typedHere } from './process.ts';
-import { repository } from './repositories.ts';
+import { git, repository } from './repositories.ts';
 
 async function typed(top: string, ...args: string[]) {
   const { code, stdout, stderr } = await typedHere(top, args);
@@ -47,6 +47,30 @@ describe('reputation', { timeout: 120_000 }, () => {
     const { reputation } = await typed(top, 'agents', 'show', 'author');
     expect(reputation).toMatchObject({ landed: 1, repaired: 1, failures: 1, builtOn: 0, shares: 1 });
     expect(reputation.score).toBeLessThan(0.5);
+  });
+
+  it('falls for a repair in a later run, unless a person edited the file in between', async ({ annotate }) => {
+    await annotate('makes three runs');
+    const agents = {
+      author: { command: 'echo wrong > lib.txt' },
+      user: { command: 'if test -e app.txt; then echo right > lib.txt; else echo app > app.txt; fi' },
+    };
+    const top = repository('reputation-later', {
+      'skein.yaml': JSON.stringify({ checks: ['true'], agents }),
+      'author.md': '- [ ] Library\n',
+      'user.md': '- [ ] App (checks: grep right lib.txt)\n',
+    });
+    const repairedAfter = async (name) => {
+      expect(await typed(top, 'run', `${name}.md`, '--agent', name, '--no-sandbox')).toMatchObject({ landed: 1 });
+      return (await typed(top, 'agents', 'show', 'author')).reputation.repaired;
+    };
+    await repairedAfter('author');
+    git(top, 'merge', '--ff-only', 'skein/1');
+    writeFileSync(join(top, 'lib.txt'), 'worse\n');
+    git(top, 'commit', '-am', 'Edit the library');
+    expect(await repairedAfter('user')).toBe(0);
+    git(top, 'reset', '--hard', 'skein/1');
+    expect(await repairedAfter('user')).toBe(1);
   });
 
   it('leaves out a damaged store and a damaged file, and a run still starts', async () => {

@@ -48,6 +48,8 @@ export interface Landing {
   readonly builtOn: readonly string[];
   /** Ids of the landed attempts that it had to repair. Earlier releases did not record them. */
   readonly repaired?: readonly string[];
+  /** It rewrote `paths`, which are as in the commit `base`. If earlier runs wrote them all, it repaired those changes and `ids`. */
+  readonly suspected?: { readonly base: string; readonly paths: readonly string[]; readonly ids: readonly string[] };
 }
 
 interface Landed {
@@ -94,8 +96,12 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
 export function isRunHistory(value: unknown): value is RunHistory {
   const isAmount = (amount: unknown): boolean => typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
   const areTexts = (texts: readonly unknown[]): boolean => texts.every((text) => typeof text === 'string');
-  const isLanding = ({ commit, key, subject, since, shares, builtOn, repaired = [] }: Landing): boolean =>
-    areTexts([commit, key, subject, ...builtOn, ...repaired]) && isAmount(since) && shares.every(({ share }) => isAmount(share));
+  const isLanding = ({ commit, key, subject, since, shares, builtOn, repaired = [], suspected }: Landing): boolean =>
+    (suspected === undefined ||
+      (/^[0-9a-f]+$/.test(suspected.base) && areTexts(suspected.ids) && suspected.paths.every((path) => !path.includes('\0')))) &&
+    areTexts([commit, key, subject, ...builtOn, ...repaired]) &&
+    isAmount(since) &&
+    shares.every(({ share }) => isAmount(share));
   const isAttempt = ({ id, task, agent, at, after, capabilities, cost, landing }: AttemptHistory): boolean =>
     areTexts([id, task, agent, ...after]) &&
     capabilities.every(isCapability) &&
@@ -140,7 +146,7 @@ function landingOf(
       needed.flatMap((each) => (verdictOf(each.attempt) === 'success' ? each.task : [])),
     ),
     builtOn: needed.map(({ id }) => id),
-    repaired: repairedBy(task, attempt, landings),
+    ...repairedBy(task, attempt, landings, run.spec.base),
   };
 }
 
@@ -148,23 +154,30 @@ function landingOf(
  * The earlier changes that broke this task: it failed only its own new checks, and then landed with the same edits plus rewritten lines
  * in files of those changes. A task that breaks an existing test and then adapts it blames nobody.
  */
-function repairedBy({ attempts }: work.TaskRecord, landed: work.AttemptRecord, landings: ReadonlyMap<string, Landed>): string[] {
+function repairedBy(
+  { attempts }: work.TaskRecord,
+  landed: work.AttemptRecord,
+  landings: ReadonlyMap<string, Landed>,
+  base: string,
+): Pick<Landing, 'repaired' | 'suspected'> {
   const rejected = attempts.findLast(({ outcome }) => outcome === 'refused');
-  if (rejected === undefined || landed.filesTotal > landed.files.length) return [];
+  if (rejected === undefined || landed.filesTotal > landed.files.length) return {};
   const isOwnCheck = ({ rule, detail }: work.Violation): boolean =>
     rule === 'task-check-failed' ? detail.startsWith('task check: ') : rule === 'test-failed' && detail.endsWith(' (new)');
   const causes = rejected.violations.filter(({ rule }) => rule !== 'green-turned-red');
   const isKept = ({ path, added, removed }: work.FileChange): boolean =>
     landed.files.some((file) => file.path === path && file.added === added && file.removed === removed);
-  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isKept)) return [];
+  if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isKept)) return {};
   const touches = ({ files }: work.AttemptRecord, path: string): boolean => files.some((file) => file.path === path);
   const endOf = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
   const earlier = [...landings.values()]
     .filter((each) => endOf(each) <= (rejected.endedAt ?? 0))
     .toSorted((a, b) => endOf(b) - endOf(a));
-  const causers = landed.files
-    .filter(({ path }) => !touches(rejected, path))
-    .map(({ path, removed }) => (removed === 0 ? undefined : earlier.find(({ attempt }) => touches(attempt, path))?.id));
+  const further = landed.files.filter(({ path }) => !touches(rejected, path));
   // Any other edit could be what made the checks pass.
-  return causers.every((id) => id !== undefined) ? [...new Set(causers)] : [];
+  if (further.some(({ removed }) => removed === 0)) return {};
+  const causers = further.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
+  const ids = [...new Set(causers.filter((id) => id !== undefined))];
+  const paths = further.filter((_, i) => causers[i] === undefined).map(({ path }) => path);
+  return paths.length === 0 ? { repaired: ids } : { suspected: { base, paths, ids } };
 }

@@ -14,6 +14,7 @@ import { fromStores, readExtracts, readRecords, writeExtract, writeRecord } from
 import { cardOf, definitionOf } from './card.ts';
 import { attemptId, historyOf, isRunHistory, type RecordedAgent, type RunHistory } from './history.ts';
 import { identityOf, mergeHistories, type MergedAttempt } from './merge.ts';
+import { withRepairs } from './repairs.ts';
 import { findReverts, type Revert } from './reverts.ts';
 import { newReputation, reputations, standingOf } from './score.ts';
 import type { AgentList, AgentProfile } from './types.ts';
@@ -130,7 +131,12 @@ async function readEvidence(site: ReputationSite, present: readonly RecordedAgen
     unreadable.push(`reverts: ${error.message}`);
     return new Map<string, Revert>();
   });
-  return { runs, attempts, reverts, resets, unreadable };
+  const resolved = await withRepairs(io, repository, attempts, hasGit ? changes : []).catch((error: unknown) => {
+    if (!(error instanceof ActivityError)) throw error;
+    unreadable.push(`repairs: ${error.message}`);
+    return attempts;
+  });
+  return { runs, attempts: resolved, reverts, resets, unreadable };
 }
 
 function checkedHistoryOf(view: RunView): RunHistory {

@@ -58,7 +58,7 @@ export async function findReverts(
   return reverts;
 }
 
-class ChangeHistory {
+export class ChangeHistory {
   readonly #byKey: ReadonlyMap<string, readonly LandedChange[]>;
   readonly #byCommit = new Map<string, Effects>();
   readonly #bySubject = new Map<string, Effects>();
