@@ -57,7 +57,7 @@ function play(
 }
 
 function afterOneRun(seed: string, one: Case): ScriptedAgent[] {
-  const earlier = play(`${seed}/earlier`, { ...one, agents: one.earlier ?? one.agents }, 'adaptive');
+  const earlier = play(`${seed}/earlier`, { ...one, count: 60, agents: one.earlier ?? one.agents }, 'adaptive');
   const known = reputations(historyOf(earlier.view).attempts, new Map(), earlier.now);
   return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: standingOf(known.get(agent.name)!) } : agent));
 }
@@ -108,8 +108,9 @@ function withScores(): Measurement[] {
     { name: 'one price', agents: unequal },
     { name: 'equal agents', agents: priced([0.75, 0.75, 0.75]) },
     { name: 'best and worst have swapped', agents: priced([0.92, 0.75, 0.55]), earlier: unequal },
+    { name: 'swapped, 10 tasks', agents: priced([0.92, 0.75, 0.55]), earlier: unequal, count: 10 },
   ].flatMap((pool) => {
-    const one = { ...pool, count: 60, hasHistory: true };
+    const one = { count: 60, ...pool, hasHistory: true };
     return compared(`With scores, ${one.name}`, results(one, 'reputation'), results(one, 'adaptive'), '`adaptive`');
   });
 }

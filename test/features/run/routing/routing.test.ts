@@ -47,24 +47,31 @@ describe('agents without prices or history', () => {
 describe('routing by reputation', () => {
   const rated = (name, score, successes, failures) => ({ ...COSTLY, name, standing: standing(successes, failures, { score }) });
   const high = rated('high', 700, 16, 4);
-  const chosen = (other, strategy = 'reputation') => {
-    const run = play([other, high], tasks(2), { routing: { strategy } });
-    return [...routes(run, 't0'), ...routes(run, 't1')];
+  // In its first four tasks, `other` fails one and `high` none.
+  const chosen = (other, strategy = 'reputation', skill = NEVER) => {
+    const list = tasks(12).map((one, i) => (i === 0 ? { ...one, capabilities: ['odd'] } : one));
+    const agents = [{ ...other, capabilities: ['odd'], skills: { odd: skill } }, high];
+    const run = play(agents, list, { limits: { agentsMax: 1, attemptsMax: 1 }, routing: { strategy } });
+    expect(routes(run, 't6')).toEqual([`${other.name} turn`]);
+    return [...routes(run, 't10'), ...routes(run, 't11')];
   };
 
-  it('prefers the better score among agents that would take turns', () => {
+  it('prefers the better score among agents that would take turns, once the run confirms it', () => {
     expect(chosen(rated('low', 600, 16, 4))).toEqual(['high reputation', 'high reputation']);
     expect(chosen(rated('low', 600, 16, 4), 'adaptive')).toEqual(['low turn', 'high turn']);
+    expect(chosen(rated('low', 600, 16, 4), 'reputation', ALWAYS)).toEqual(['low turn', 'high turn']);
   });
 
-  it('ignores a score that the run contradicts', () => {
+  it('forgets a history that the run contradicts', () => {
     const agents = [rated('low', 600, 60, 20), { ...rated('high', 700, 70, 10), skill: NEVER }];
-    const run = play(agents, tasks(3), { ...SERIAL, routing: { strategy: 'reputation' } });
-    expect([routes(run, 't0')[0], routes(run, 't2')[0]]).toEqual(['high reputation', 'low turn']);
+    const wasted = (strategy) =>
+      firstAgents(play(agents, tasks(16), { ...SERIAL, routing: { strategy } })).filter((name) => name === 'high').length;
+    expect(wasted('adaptive')).toBe(8);
+    expect(wasted('reputation')).toBeLessThanOrEqual(4);
   });
 
   it('keeps the turns of an agent that is new, little known, close, or more successful', () => {
-    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 3, 2), rated('x', 680, 16, 4), rated('x', 600, 18, 2)])
+    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 1, 1), rated('x', 680, 16, 4), rated('x', 600, 36, 4)])
       expect(chosen(other)).toEqual(['x turn', 'high turn']);
   });
 });

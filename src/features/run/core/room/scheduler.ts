@@ -87,7 +87,8 @@ export class Scheduler {
       count(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
     }
     let estimates: Estimates | null = null;
-    const estimate = (): Estimates => (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values()));
+    const estimate = (): Estimates =>
+      (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values(), run.spec.routing?.strategy));
     for (const task of this.#state.tasks.values()) {
       if (load.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;

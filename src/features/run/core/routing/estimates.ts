@@ -17,6 +17,11 @@ const HARD_FAILURE_WEIGHT = 0.25;
 const HISTORY_COST_WEIGHT = 5;
 /** A success rate that falls by more than this makes the agent's score out of date. */
 const DECLINE = 0.05;
+/** An agent has changed if its success rate is this many standard deviations from its earlier one, over this many verdicts. */
+const CHANGE_DEVIATIONS = 2;
+const CHANGE_VERDICTS_MIN = 3;
+/** Costs within this factor of each other are the same price. */
+export const SAME_PRICE = 1.25;
 /** The kind of the tasks that require no capability. */
 const PLAIN = '';
 
@@ -29,6 +34,8 @@ export interface Estimate extends Tally {
   readonly agent: string;
   /** Its reputation when the session started, in thousandths; null if it has none, this run contradicts it, or the strategy ignores it. */
   readonly score: number | null;
+  /** Its verdicts in this run, on all kinds of task. */
+  readonly recent: Tally;
   /** Probability that a first attempt lands, with its pessimistic and optimistic bounds. */
   readonly rate: number;
   readonly lower: number;
@@ -49,6 +56,7 @@ interface Experience {
   /** By capability. */
   readonly kinds: Map<string, Tally>;
   /** In this run. */
+  recent: Tally;
   repairs: Tally;
   takeovers: Tally;
   costSum: number;
@@ -60,11 +68,13 @@ const NONE: Tally = { successes: 0, failures: 0 };
 /** A snapshot: it reads the records once, when it is created. */
 export class Estimates {
   readonly #experience = new Map<string, Experience>();
+  readonly #outdated = new Set<string>();
   readonly #deviations: number;
 
-  constructor(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskRecord>) {
+  constructor(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskRecord>, strategy?: work.RoutingStrategy) {
     for (const agent of agents) this.#experience.set(agent.name, earlierExperience(agent));
     for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#learn(task);
+    if (strategy === 'reputation') for (const agent of agents) this.#dropIfOutdated(agent, agents);
     const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + sizeOf(all), 0);
     const log2 = 32 - Math.clz32(Math.min(Math.floor(verdicts), 1e9) + 3);
     this.#deviations = Math.sqrt(log2 / 2);
@@ -84,7 +94,8 @@ export class Estimates {
       const retries = { repairRate: posterior(experience.repairs, rate), takeoverRate: posterior(experience.takeovers, rate) };
       return {
         agent: name,
-        score: standing === undefined || hasDeclined(standing, experience) ? null : standing.score,
+        score: standing === undefined || this.#outdated.has(name) || hasDeclined(standing, experience) ? null : standing.score,
+        recent: experience.recent,
         ...tally,
         rate,
         lower: rate - margin,
@@ -95,6 +106,20 @@ export class Estimates {
         costLower,
       };
     });
+  }
+
+  /** Forgets an agent's earlier verdicts and its score if chance does not explain how its results in this run differ. */
+  #dropIfOutdated(agent: work.AgentSpec, agents: readonly work.AgentSpec[]): void {
+    const [earlier, experience] = [earlierExperience(agent), this.#experience.get(agent.name)!];
+    const { recent } = experience;
+    if (!differs(earlier.all, recent)) return;
+    // Without an alternative at its price, a false alarm would move work to a more expensive agent.
+    const own = this.#costOf(agent).cost;
+    const costs = agents.filter((other) => other !== agent).map((other) => this.#costOf(other).cost);
+    if (!costs.some((cost) => cost === null || own === null || Math.max(cost, own) <= Math.min(cost, own) * SAME_PRICE)) return;
+    this.#outdated.add(agent.name);
+    experience.all = recent;
+    for (const [kind, tally] of earlier.kinds) experience.kinds.set(kind, minus(experience.kinds.get(kind)!, tally));
   }
 
   #margin(rate: number, tally: Tally): number {
@@ -120,6 +145,7 @@ export class Estimates {
       if (judged.size > 0) experience.takeovers = plus(experience.takeovers, one);
       const gained = judged.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
       judged.add(attempt.agent);
+      experience.recent = plus(experience.recent, gained);
       experience.all = plus(experience.all, gained);
       for (const kind of kindsOf(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, gained));
     }
@@ -143,14 +169,22 @@ function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Ex
   const kinds = new Map(standing.capabilities.map((tally) => [tally.name, scaled(tally, 1 / 1000)]));
   kinds.set(PLAIN, [...kinds.values()].reduce(minus, all));
   const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, sizeOf(all)));
-  return { all, kinds, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
+  return { all, kinds, recent: NONE, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
 }
 
 /** Whether the agent succeeds less often in this run than its standing predicts. */
-function hasDeclined(standing: work.AgentStanding, { all }: Experience): boolean {
+function hasDeclined(standing: work.AgentStanding, { recent }: Experience): boolean {
   const earlier = scaled(standing, 1 / 1000);
   const expected = posterior(earlier, PRIOR_RATE);
-  return posterior(minus(all, earlier), expected) < expected - DECLINE;
+  return posterior(recent, expected) < expected - DECLINE;
+}
+
+/** A two-proportion z-test. */
+function differs(a: Tally, b: Tally): boolean {
+  if (Math.min(sizeOf(a), sizeOf(b)) < CHANGE_VERDICTS_MIN) return false;
+  const pooled = posterior(plus(a, b), PRIOR_RATE);
+  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / sizeOf(a) + 1 / sizeOf(b)));
+  return Math.abs(a.successes / sizeOf(a) - b.successes / sizeOf(b)) > CHANGE_DEVIATIONS * deviation;
 }
 
 /** The verdicts on tasks of these kinds, and a little of the others. */

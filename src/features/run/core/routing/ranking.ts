@@ -1,19 +1,19 @@
 /** Compares agents by their estimates. Agents between which the evidence shows no real difference take turns. */
-import { type Estimate, sizeOf } from './estimates.ts';
+import { type Estimate, SAME_PRICE, sizeOf } from './estimates.ts';
 
 /** No agent is written off on fewer verdicts. */
 const VERDICTS_MIN = 3;
 /** An idle agent loses nobody time, so it may steal until there are this many. */
 const THIEF_VERDICTS_MIN = 8;
 const USUALLY = 0.5;
-/** Costs within this factor of each other are the same price. */
-const SAME_PRICE = 1.25;
 /** Success rates that differ by less do not make one agent the best. */
 const SAME_RATE = 0.1;
 /** In thousandths. */
 const SAME_SCORE = 50;
 /** Verdicts decay, so an agent that has lost its turns to a better score falls below this number and gets them back. */
 const SCORE_VERDICTS_MIN = 8;
+/** Agents may have changed since they were scored, so each first gets this many verdicts in the run. */
+const CONFIRMING_VERDICTS_MIN = 4;
 
 export interface Ranking {
   /** The preferred agent first. */
@@ -87,10 +87,12 @@ function isClearlyWorse(one: Estimate, other: Estimate): boolean {
   return sizeOf(one) >= VERDICTS_MIN && one.upper < other.lower;
 }
 
-/** The score is a snapshot over all kinds of task, so it counts only while the current success rate for this kind agrees. */
+/** The score is a snapshot over all kinds of task, so it counts only while this run and the success rate for this kind agree. */
 function isOutscored(one: Estimate, other: Estimate): boolean {
   if (one.score === null || other.score === null || sizeOf(one) < SCORE_VERDICTS_MIN) return false;
-  return other.score - one.score >= SAME_SCORE && other.rate >= one.rate;
+  if (Math.min(sizeOf(one.recent), sizeOf(other.recent)) < CONFIRMING_VERDICTS_MIN) return false;
+  const recentRate = ({ recent }: Estimate): number => recent.successes / sizeOf(recent);
+  return other.score - one.score >= SAME_SCORE && other.rate >= one.rate && recentRate(other) > recentRate(one);
 }
 
 function ranked(similar: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
