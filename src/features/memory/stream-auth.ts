@@ -5,9 +5,9 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { hex } from '../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
-import type { Card } from './card.ts';
 import { MemoryRefused } from './errors.ts';
 import type { FrameTags, Line } from './stream-line.ts';
+import type { TrustedPeer } from './stream-trust.ts';
 
 const CONTEXT = 'skein memory stream authentication 1';
 const TAG_BYTES = 16;
@@ -24,10 +24,10 @@ export class StreamAuth {
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
   readonly #agreement: KeyPair;
-  readonly #trusted: readonly Card[] | undefined;
+  readonly #trusted: readonly TrustedPeer[] | undefined;
 
   /** Without `trusted`, every key is accepted, and so is a peer that cannot prove its key. */
-  constructor(crypto: Crypto, keys: KeyPair, trusted: readonly Card[] | undefined) {
+  constructor(crypto: Crypto, keys: KeyPair, trusted: readonly TrustedPeer[] | undefined) {
     this.#crypto = crypto;
     this.#keys = keys;
     this.#trusted = trusted;
@@ -45,9 +45,11 @@ export class StreamAuth {
       throw denied('the peer cannot prove its key: upgrade Skein there');
     }
     // The card's agent is not compared: the CLI operates a program's memory as the user who runs it.
-    if (this.#trusted?.some(({ key, host }) => key === peer.key && host === peer.address) === false) {
+    if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {
       line.sendLine({ untrusted: true });
-      throw denied(`the peer ${peer.address} matches no trusted card: skein memory card prints its card there`);
+      throw denied(
+        `the peer ${peer.address} matches no trusted card: run skein memory card there, and pass the output as --trust or trust`,
+      );
     }
     const crypto = this.#crypto;
     const theirs = bytesOf(peer.ephemeral);

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { memorySync } from '../../core/contracts/index.ts';
-import { checkArgument, checkOptions, hex, is, TimeoutError } from '../../core/kernel/index.ts';
+import { checkArgument, checkOptions, hex, is, type OptionRule, TimeoutError } from '../../core/kernel/index.ts';
 import type { TraceContext } from '../../core/ports/trace-context.ts';
 import { guarded } from '../../platform/callbacks.ts';
 import { inProcessBus, openCrypto } from '../../runtime/embedded/index.ts';
@@ -35,6 +35,7 @@ const KEY = /^[0-9a-f]{64}$/;
 const WITHHELD = 'f'.repeat(64);
 
 const aCard = is.rule('a card from skein memory card', (value) => typeof value === 'string' && readCard(value) !== null);
+const aTrust: OptionRule = (value, name) => (value === 'any' ? null : is.listOf(aCard)(value, name));
 const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
   const { readable, writable } = (value ?? {}) as Partial<ByteStream>;
   return typeof readable?.on === 'function' && typeof writable?.write === 'function';
@@ -77,8 +78,11 @@ export interface StreamSync {
 
 /** The callbacks and settings of `syncOverStream`. */
 export interface SyncHooks {
-  /** The peer must prove that it holds the key of one of these cards (`Memory.card`). Default: any peer is accepted. */
-  readonly trust?: readonly string[];
+  /**
+   * The peer must prove that it holds the key of one of these cards (`Memory.card`). Default: on a socket to another machine without a
+   * verified TLS certificate, the replicas and federation members that this memory knows; otherwise `any`.
+   */
+  readonly trust?: readonly string[] | 'any';
   /** Called for each scope, and up to ten times a second while data is moving. */
   readonly onProgress?: (progress: SyncProgress) => void;
   /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to have that synced too. */
@@ -112,11 +116,15 @@ export async function syncOverStream(
   checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
   if (typeof hooks !== 'function') {
     checkArgument('syncOverStream', 'hooks', hooks, is.object);
-    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: is.listOf(aCard) });
+    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: aTrust });
   }
   const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
   const line = new Line(stream, 2);
-  const [{ StreamAuth }, { SyncTrace }] = await Promise.all([import('./stream-auth.ts'), import('./stream-trace.ts')]);
+  const [{ StreamAuth }, { SyncTrace }, { trustedPeers }] = await Promise.all([
+    import('./stream-auth.ts'),
+    import('./stream-trace.ts'),
+    import('./stream-trust.ts'),
+  ]);
   const trace = new SyncTrace(role);
   let transfer: Transfer | null = null;
   let opened: Memory | null = null;
@@ -124,11 +132,8 @@ export async function syncOverStream(
   try {
     const identity = await memoryIdentity(plan);
     const served = typeof hooks === 'function' ? null : await findServed(plan);
-    const auth = new StreamAuth(
-      (await openCrypto()).crypto,
-      identity.keys,
-      trust?.map((card) => readCard(card)!),
-    );
+    const trusted = await trustedPeers(stream, plan, trust);
+    const auth = new StreamAuth((await openCrypto()).crypto, identity.keys, trusted);
     const secret = hex(identity.secret);
     const own: Greeting = {
       protocol: PROTOCOL,
@@ -136,7 +141,7 @@ export async function syncOverStream(
       key: hex(identity.keys.publicKey),
       agent: agentOf(plan),
       region: served === null ? (plan.config?.region ?? null) : served.region,
-      secret: trust === undefined ? secret : WITHHELD,
+      secret: trusted === undefined ? secret : WITHHELD,
       location: locationOf(plan.home),
       ephemeral: auth.ephemeral,
       ...trace.context,

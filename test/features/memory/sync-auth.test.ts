@@ -1,4 +1,6 @@
 /** Authentication and tracing of a sync over a stream. */
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
 import { Transform } from 'node:stream';
 import { trace } from '@opentelemetry/api';
 import { TracerProvider } from '@opentelemetry/sdk-trace';
@@ -76,6 +78,26 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     const earlier = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
     expect((await sync(a, b, { ...earlier, serves: { trust: [a.card] } })).served).toContain('cannot prove its key');
     expect((await sync(a, b, earlier)).asked).toMatchObject({ authenticated: false, results: [{ outcome: 'merged' }] });
+  });
+
+  it('accepts only known keys from another machine by default', async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const side = ({ options }, socket, role, hooks) =>
+      syncOverStream({ readable: socket, writable: socket }, options, sharing(options), role, hooks).catch(
+        (error) => error.message,
+      );
+    const serve = async (peer, hooks) => {
+      const asked = side(peer, connect(server.address().port, '127.0.0.1'), 'asks');
+      const [socket] = await once(server, 'connection');
+      Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' });
+      return (await Promise.all([side(b, socket, 'serves', hooks), asked]))[0];
+    };
+    expect(await serve(a)).toContain('matches no trusted card');
+    expect(await serve(a, { trust: 'any' })).toMatchObject({ key: a.key });
+    expect(await serve(a)).toMatchObject({ key: a.key, authenticated: true });
+    expect(await serve(await replica('three'))).toContain('matches no trusted card');
   });
 
   it('takes --trust, and makes one trace of both sides', async () => {

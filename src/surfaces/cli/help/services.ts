@@ -99,8 +99,8 @@ export const MEMORY_AND_FLOWS: Commands = {
         type: 'string',
         multiple: true,
         value: 'CARD',
-        help: 'sync, serve: accept only the peer with this card',
-        default: 'any peer',
+        help: 'sync, serve: accept only the peer with this card, or `any`',
+        default: 'known peers on a network socket, else any',
       },
       'on-conflict': {
         type: 'string',

@@ -26,6 +26,7 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
 /** The setting for `--trust`. */
 export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
   const trust = flags.all('trust');
+  if (trust.length === 1 && trust[0] === 'any') return { trust: 'any' };
   const invalid = trust.find((card) => readCard(card) === null);
   if (invalid !== undefined) throw failure('usage', `--trust: "${invalid}" is not a card`, 'skein memory card (on the peer)');
   return trust.length === 0 ? {} : { trust };

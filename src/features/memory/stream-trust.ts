@@ -1,0 +1,45 @@
+/** Decides which peers a sync over a stream accepts. */
+import { Socket } from 'node:net';
+import { readCard } from './card.ts';
+import type { ScopeSettings } from './core/index.ts';
+import { committedRecords } from './maintenance.ts';
+import type { MemoryOptions } from './options.ts';
+import type { ByteStream } from './stream-line.ts';
+
+const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
+
+/** Without `host`, the key is accepted at any address. */
+export interface TrustedPeer {
+  readonly key: string;
+  readonly host?: string;
+}
+
+/** Undefined: any peer. That is the default only where the operating system, SSH or a certificate has admitted it. */
+export async function trustedPeers(
+  stream: ByteStream,
+  options: MemoryOptions,
+  trust: readonly string[] | 'any' | undefined,
+): Promise<readonly TrustedPeer[] | undefined> {
+  if (trust !== undefined) return trust === 'any' ? undefined : trust.map((card) => readCard(card)!);
+  if (!(await isFromNetwork(stream))) return undefined;
+  return [...committedRecords(options)].flatMap(({ table, value }) => {
+    if (table !== 'scope') return [];
+    const { replicas, members } = JSON.parse(value) as ScopeSettings;
+    return [...replicas, ...(members ?? [])].map(({ key }) => ({ key }));
+  });
+}
+
+/** Whether the stream is a connection to another machine that no verified certificate vouches for. */
+async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolean> {
+  // An HTTP request or response names its socket.
+  const ends = [readable, writable].flatMap((end) => [(end as { socket?: unknown }).socket, end]);
+  const socket = ends.find((end) => end instanceof Socket);
+  if (socket === undefined) return false;
+  if (socket.connecting)
+    await new Promise((resolve) =>
+      socket.once('encrypted' in socket ? 'secureConnect' : 'connect', resolve).once('close', resolve),
+    );
+  if (socket.destroyed) return true; // its address is no longer known
+  const isVerified = 'authorized' in socket && socket.authorized === true;
+  return socket.remoteAddress !== undefined && !LOOPBACK.test(socket.remoteAddress) && !isVerified;
+}
