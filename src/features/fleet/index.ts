@@ -64,6 +64,8 @@ export { remoteAccess } from './remote-access.ts';
 export { createClient, type HttpClient, type PendingApproval } from './http-client.ts';
 export type { ClientOptions } from './http-transport.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
+export { isAnswer } from './inspect/proof-senders.ts';
+export { proveShard } from './inspect/proof-shard.ts';
 export { remoteUsers, type ServedUsers } from './users/methods.ts';
 export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';

@@ -183,7 +183,7 @@ export { wrongBytes, EntryCheck, withJournal } from './store/ledger-check.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
 export { keptRows, Ranges, timeOf, addOpenKeys, OPEN_TABLES, parsePruneRecord, addKeptCommits } from './store/prune-record.ts';
-export { PendingInputs, DIGESTED_REALM } from './store/journal.ts';
+export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/journal.ts';
 export type { CacheLayer } from './exec.ts';
 export { dueTokens, holdsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
