@@ -123,7 +123,7 @@ export class World {
   }
 
   resultOf(id) {
-    const told = this.answer((each) => (each.result?.id ?? each.id) === id);
+    const told = this.answer((each) => each.type !== 'concluded' && (each.result?.id ?? each.id) === id);
     return told.result ?? told;
   }
 
