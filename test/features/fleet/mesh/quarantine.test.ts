@@ -37,3 +37,15 @@ test('quarantines and breakers outlast reconnections and restarts, until they ar
   expect(await app.mesh.status()).toMatchObject({ conflicts: [], sectors: [{ absent: [], trippedClusters: [] }] });
   expect((await command(app.home, 'verify')).code).toBe(0);
 }, 120_000);
+
+test('a restart ends a quarantine for faults, unless an operator has confirmed it', async ({ annotate }) => {
+  await annotate('opens the fleet twice');
+  const handlers = { prepare: () => Promise.reject(new Error('down')), commit() {} };
+  const definition = fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 2 }, handlers)] });
+  const app = await opened(definition, { onEvent() {} });
+  for (const version of [1, 2, 3]) await app.mesh.act(Switch, { version }, { quorum: 0.01 });
+  expect(await quarantined(app)).toEqual(['gateway.1', 'gateway.2']);
+  await app.mesh.quarantine(['gateway.2']);
+  await app.close();
+  expect(await quarantined(await opened(definition, { home: app.home }))).toEqual(['gateway.2']);
+}, 120_000);

@@ -14,7 +14,6 @@ const TAU = 0.99;
 const NOISE_MS = 20;
 const PRIOR_RATIO = 1.3;
 const LEVEL_GAIN = 0.3;
-const LAST_FAULT = ', the last: ';
 const NO_LABELS = Object.freeze({});
 
 export interface Member {
@@ -37,7 +36,7 @@ export function isQuarantined(member: Member): boolean {
 
 /** A member's own words may quote an end user's data, which an erasure would not find in the sector's record. */
 function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
-  if (conflict === undefined) return { reason: reason.split(LAST_FAULT)[0]! };
+  if (conflict === undefined) return { reason };
   const detail = `see the result of the operation ${conflict.operation}`;
   return { reason: `${conflict.type}: ${detail}`, conflict: { ...conflict, detail } };
 }
@@ -153,9 +152,9 @@ export class Roster {
     member.quarantine = (this.#members.get(member.name) ?? member).quarantine = quarantine;
   }
 
-  /** Returns the selected members that were not quarantined before. */
+  /** Returns the selected members that had no lasting quarantine before. */
   quarantine(selection: MemberSelection): Member[] {
-    const members = this.select(selection).filter((member) => !isQuarantined(member));
+    const members = this.select(selection).filter(({ name }) => !this.#quarantines.has(name));
     for (const member of members) this.isolate(member, { reason: 'an operator quarantined it' });
     return members;
   }
@@ -208,7 +207,8 @@ export class Roster {
     else if (result.fault !== undefined) member.faults += 1;
     if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
       const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
-      this.isolate(member, { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row${LAST_FAULT}${last}` });
+      // Not kept by name, so a member that is fixed and started again is invited.
+      member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
     }
     return isQuarantined(member);
   }
