@@ -60,14 +60,15 @@ interface Comparison {
 export default async function membersBench(): Promise<readonly Measurement[]> {
   compiled();
   const { PREPARE_MS_MAX } = await import('./members/workload.ts');
-  const few = await withCluster(2, async (cluster) => ({
-    heap: await idleBytes(cluster),
-    traffic: (await act(cluster, 'instant', 'exceptions')).sectorBytes,
-  }));
+  const few = await withCluster(2, async (cluster) => {
+    await act(cluster, 'instant');
+    return { heap: await idleBytes(cluster), summarized: await summarize(cluster) };
+  });
   return withCluster(MEMBERS / LINKS.length, async (cluster) => {
+    const warmUps = [await act(cluster, 'instant')];
     const compare = async (workload: Workload): Promise<Comparison> => {
       const safeMs = LINK_MS_MAX + PREPARE_MS_MAX[workload] + MARGIN_MS;
-      for (let round = 0; round < WARM_UPS; round++) await act(cluster, workload);
+      for (let round = 0; round < WARM_UPS; round++) warmUps.push(await act(cluster, workload));
       const rounds: Comparison = { skein: [], receipt: [], fixed: [] };
       for (let round = 0; round < ROUNDS; round++) {
         rounds.skein.push(await act(cluster, workload));
@@ -79,7 +80,7 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
     };
     const bytes = ((await idleBytes(cluster)) - few.heap) / (MEMBERS - 2 * LINKS.length);
     const [instant, mixed] = [await compare('instant'), await compare('mixed')];
-    const summarized = await act(cluster, 'instant', 'exceptions');
+    const summarized = await summarize(cluster);
     const names = { receipt: 'act on receipt', fixed: 'fixed safe T' };
     const row = (name: string, rounds: typeof mixed, key: keyof Round, baseline: keyof typeof names): Measurement => ({
       name,
@@ -101,14 +102,21 @@ export default async function membersBench(): Promise<readonly Measurement[]> {
         name: 'Members inside the window in the worst round',
         unit: '%',
         better: 'higher',
-        samples: [Math.min(...[...instant.skein, ...mixed.skein, summarized].map(({ inside }) => inside))],
+        samples: [Math.min(...[...instant.skein, ...mixed.skein, ...summarized].map(({ inside }) => inside))],
+        target: { value: 99 },
+      },
+      {
+        name: 'Members inside the window in the worst warm-up round',
+        unit: '%',
+        better: 'higher',
+        samples: [Math.min(...warmUps.map(({ inside }) => inside))],
         target: { value: 99 },
       },
       {
         name: "Root's traffic per sector and action, listing exceptions",
         unit: 'B',
-        samples: [summarized.sectorBytes],
-        baseline: { name: '2 members per sector', samples: [few.traffic] },
+        samples: summarized.map(({ sectorBytes }) => sectorBytes),
+        baseline: { name: '2 members per sector', samples: few.summarized.map(({ sectorBytes }) => sectorBytes) },
         target: { ratio: 1.5 },
       },
       {
@@ -176,9 +184,14 @@ function order<K extends keyof Orders>(
   return replyOf(child) as Promise<Awaited<ReturnType<Orders[K]>>>;
 }
 
-/** After one operation, so that what members keep of it counts. Compare processes of equal age: older ones have freed start-up code. */
+async function summarize(cluster: Cluster): Promise<ActRound[]> {
+  const rounds: ActRound[] = [];
+  while (rounds.length < BASELINE_ROUNDS) rounds.push(await act(cluster, 'instant', 'exceptions'));
+  return rounds;
+}
+
+/** Call it after an operation, so that what members keep of it counts. Compare processes of equal age: older ones have freed start-up code. */
 async function idleBytes(cluster: Cluster): Promise<number> {
-  await act(cluster, 'instant');
   await sleep(SETTLE_MS);
   const sizes = await Promise.all([cluster.root, ...cluster.nodes].map((node) => order(node, 'heapBytes')));
   return sizes.reduce((sum, size) => sum + size);
