@@ -255,7 +255,7 @@ class WaitReader {
 
   /** Empty if an earlier release opened the fleet last. */
   #limits(agent: string): Partial<flow.OutlinedLimits> {
-    return (this.#fleet.outline.agents.find(({ name }) => name === agent) ?? {}) as Partial<flow.OutlinedLimits>;
+    return this.#fleet.outline.agents.find(({ name }) => name === agent) ?? {};
   }
 
   #status(agent: string): flow.AgentStatus | undefined {

@@ -58,13 +58,14 @@ export function isTime(value: unknown): boolean {
 /** A user's own actor can write entries of any kind, and a ledger that fails verification can hold anything. */
 function isHaltRecord(body: Body): body is Body & HaltRecord {
   const hasTexts = ['state', 'scope', 'by', 'reason'].every((field) => typeof body[field] === 'string');
-  return hasTexts && typeof body['epoch'] === 'number' && isTime(body['at']);
+  const hasEpochs = [body['epoch'], body['ends'] ?? 0, body['clusterEpoch'] ?? 0].every((one) => typeof one === 'number');
+  return hasTexts && hasEpochs && isTime(body['at']);
 }
 
 /** A record that neither halts nor ends a halt is a confirmation, a stage or a change of operators. */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
-  const id = `halt/${Number(halt.clusterEpoch ?? ends ?? epoch)}`;
+  const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
   if (state !== 'RUNNING') {
     const what = scope === 'global' ? 'everything' : show(scope);
     return { kind: 'halt', halt, text: `${show(by)} ordered ${id}, ${state} for ${what}${because(reason)}` };
