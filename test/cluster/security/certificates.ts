@@ -7,7 +7,7 @@ export const EXAMPLE = fileURLToPath(new URL('../../../examples/high-security', 
 export const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 /** Returns the security options of the last name. */
-export function issue(directory, names, env = {}) {
+export function issue(directory: string, names: readonly string[], env = {}) {
   execFileSync('sh', [join(EXAMPLE, 'certificates.sh'), directory, ...names], {
     env: { PATH: process.env.PATH, ...env },
     stdio: 'pipe',
