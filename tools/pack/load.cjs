@@ -30,7 +30,7 @@ function findManifest() {
     }
   }
   throw new Error(
-    `Skein is loaded at run time and is not part of the bundle, and it is not installed at or above ${[...new Set(places.map((place) => dirname(place)))].join(' or ')}: run npm install skein there`,
+    `Skein is loaded at run time and is not part of the bundle, and it is not installed at or above ${[...new Set(places.map((place) => dirname(place)))].join(' or ')}: install its package there`,
   );
 }
 
