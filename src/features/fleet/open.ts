@@ -20,6 +20,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, {
     home: is.path,
     onEvent: is.function,
+    topics: is.boolean,
     clock: is.function,
     ...CLUSTER_RULES,
   });
@@ -59,7 +60,7 @@ async function startInstance(
   try {
     const started = await backend.start(mesh);
     await mesh.open();
-    const hasTopics = definition.sources.length + definition.sinks.length > 0;
+    const hasTopics = how.topics !== false && definition.sources.length + definition.sinks.length > 0;
     const fleet: RunningFleet = {
       ...started.methods,
       ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),

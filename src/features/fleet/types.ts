@@ -118,6 +118,8 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly home?: string;
   /** Called for each event that is worth a log line. */
   readonly onEvent?: (event: FleetEvent) => void;
+  /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
+  readonly topics?: boolean;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;
 }

@@ -1,15 +1,17 @@
-import { expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
 import { runSoak } from '../../../src/surfaces/cli/fleet/soak/run.ts';
 import { verdictOf } from '../../../src/surfaces/cli/fleet/soak/verdict.ts';
 import { documentOf, newHome } from '../../features/fleet/running-fleets.ts';
 import { scratchProject } from '../../manual/examples.ts';
 
-function projectWith(top, handler) {
+function projectWith(top, handler, options = '') {
   const text = `import fs from 'node:fs';
     import { agent, defineContract, fleet, Type } from 'skein';
     ${top}
     const Job = defineContract('job', Type.Object({ id: Type.String() }));
-    export default fleet({ name: 'shop', agents: [agent('work', { inputs: [Job] }, ${handler})] });`;
+    export default fleet({ name: 'shop', agents: [agent('work', { inputs: [Job] }, ${handler})], ${options} });`;
   return scratchProject({ files: { 'fleet.ts': text, 'jobs.jsonl': '{"data":{"id":"job-{n}"}}\n' } });
 }
 
@@ -30,6 +32,18 @@ it('finds a planted loss: state that a restart deletes', { timeout: 300_000 }, a
   expect(findings).toContainEqual({ kind: 'lost', detail: expect.stringContaining('the fleet no longer knows') });
   expect(findings.map(({ kind }) => kind)).toContain('doubled');
   expect(home).toContain('skein-soak-');
+});
+
+it("leaves the brokers of the fleet's topics alone", { timeout: 300_000 }, async () => {
+  let connections = 0;
+  const broker = createServer((socket) => ((connections += 1), socket.destroy())).listen(0, '127.0.0.1');
+  onTestFinished(() => void broker.close());
+  await once(broker, 'listening');
+  const source = `{ contract: Job, nats: 'nats://127.0.0.1:${broker.address().port}', subject: 'jobs' }`;
+  const { directory: cwd, env } = projectWith('', '() => {}', `sources: [${source}]`);
+  const target = { file: 'fleet.ts', input: `${cwd}/jobs.jsonl`, home: newHome(), cwd, env };
+  const { value: run } = await runSoak({ ...target, seconds: 1, rate: 10, kills: 0 });
+  expect([run.inputs.completed, connections]).toEqual([10, 0]);
 });
 
 it('reports a process that ends by itself, and refuses invalid options', { timeout: 300_000 }, async () => {

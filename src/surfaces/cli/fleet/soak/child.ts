@@ -38,7 +38,9 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    serve(await definition.open({ home, onEvent }), definition, samples.value);
+    // The project may have an earlier release, which has no topics and refuses the option.
+    const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
+    serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
   } catch (error) {
     return refuse('refused', `the fleet ${definition.name} did not start: ${messageOf(error)}`, [], '');
