@@ -12,6 +12,6 @@ export function issue(directory: string, names: readonly string[], env = {}) {
     env: { PATH: process.env.PATH, ...env },
     stdio: 'pipe',
   });
-  const path = join(directory, names.at(-1));
+  const path = join(directory, names.at(-1)!);
   return { tlsCa: join(directory, 'ca.pem'), tlsCert: `${path}.pem`, tlsKey: `${path}.key` };
 }
