@@ -27,7 +27,7 @@ import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { MemberReplies } from './sector-report.ts';
-import { storeWithoutReasons } from './stored-reasons.ts';
+import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
 const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
@@ -80,7 +80,12 @@ export class MeshNode implements Sector {
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
     this.agents = definition.agents.map(({ plan }) => plan.name);
-    this.#coordinator = new Coordinator({ incarnation: randomUUID(), node: link?.node ?? 'local', hasRoot: link !== undefined });
+    this.#coordinator = new Coordinator({
+      incarnation: randomUUID(),
+      node: link?.node ?? 'local',
+      hasRoot: link !== undefined,
+      redactReason,
+    });
     this.#driver = new Driver(this.#coordinator, this.clock, (effect) => this.#perform(effect));
   }
 

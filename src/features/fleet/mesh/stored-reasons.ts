@@ -5,6 +5,12 @@ import { operationCaller } from '../names.ts';
 
 const WITHHELD = 'the reason was not stored, because it may quote a user';
 
+/** A quarantine outlasts an erasure too, so one that a handler's operation causes only names the handler's message. */
+export function redactReason(operation: string): string | null {
+  const caller = operationCaller(operation);
+  return caller === null ? null : `the error was returned to ${caller.agent}, for message ${caller.message}`;
+}
+
 /** Stores the records of a handler's operation without its members' own reasons. The caller that waits still gets them. */
 export async function storeWithoutReasons(
   id: string,

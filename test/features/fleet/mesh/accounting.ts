@@ -98,6 +98,8 @@ export function accountingTests(newPlace) {
           await ctx.gather(Ask, { text: text.padEnd(200_000) }),
           await ctx.act(Show, { text }, { members: ['far'] }),
           await ctx.cascade(Show, { text }),
+          await ctx.act(Show, { text }),
+          await ctx.act(Show, { text }), // the third fault in a row
         ]),
       ]),
     );
@@ -109,6 +111,10 @@ export function accountingTests(newPlace) {
     const erased = await cli(place, 'forget', '--user', 'ann');
     expect(erased, erased.out).toMatchObject({ code: 0, unreached: [] });
     expect(await place.holders('Quixobar')).toEqual([]);
+    const [members, status] = [await app.mesh.members(), await app.mesh.status()];
+    expect(members.filter(({ state }) => state === 'quarantined')).toHaveLength(2);
+    expect(JSON.stringify([members, status])).not.toContain('Quixobar');
+    expect(status.conflicts[0].detail).toMatch(/message [\da-f]{32}$/);
     await expectVerified(place);
   });
 

@@ -44,6 +44,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector = {
       node: options.node,
       roster,
+      redactReason: options.redactReason,
       store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
         up: () => {},

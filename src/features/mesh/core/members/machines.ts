@@ -98,6 +98,8 @@ export interface CoordinatorOptions extends MachineOptions {
   readonly node: string;
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;
+  /** The text that replaces a member's error in a quarantine that this operation causes. Null keeps the error. */
+  readonly redactReason?: (operation: string) => string | null;
 }
 
 export type CoordinatorInput =
@@ -119,7 +121,7 @@ export type CoordinatorInput =
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
   | { readonly type: 'cancel'; readonly id: string }
-  /** Aborts an undecided operation that has members here, whoever started it. */
+  /** Aborts an undecided operation that has members here, even if another node started it. */
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
   /** The calls of a gather, for the breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }

@@ -4,7 +4,7 @@ import { priorityOf } from '../conflicts.ts';
 import type { Cluster } from './clusters.ts';
 import type { Downlinks, Uplink } from './connections.ts';
 import { chunks, driftMs } from './link.ts';
-import type { CoordinatorEffect } from './machines.ts';
+import type { CoordinatorEffect, CoordinatorOptions } from './machines.ts';
 import {
   type Decide,
   type HostResult,
@@ -32,6 +32,7 @@ export type RootLink = Uplink<SectorToRoot, RootToSector>;
 export interface Sector {
   readonly node: string;
   readonly roster: Roster;
+  readonly redactReason: CoordinatorOptions['redactReason'];
   readonly store: SectorStore;
   readonly hosts: Downlinks<SectorToHost>;
   readonly emit: (effect: CoordinatorEffect) => void;
@@ -241,8 +242,10 @@ export class SectorRun {
     return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
   }
 
-  #observe(member: Member, result: HostResult, now: number): void {
-    const { roster, emit } = this.#sector;
+  #observe(member: Member, reported: HostResult, now: number): void {
+    const { roster, emit, redactReason } = this.#sector;
+    const { reason } = reported;
+    const result = reason === undefined ? reported : { ...reported, reason: redactReason?.(this.id) ?? reason };
     const { name, fault, conflict: type, reason: detail = '' } = result;
     const isNewlyQuarantined = roster.observe(member, this.#action, result);
     if (type !== undefined) {
