@@ -1,40 +1,100 @@
 /**
- * `npm test [filter...]`: unit tests, properties and quick system tests. A filter also selects from the slow system tests.
- * `npm run test:chaos -- short [filter...]`: all other tests, with few fixed seeds, as CI runs them.
- * `npm run test:chaos [-- filter...]`: the same with soaks and many fresh seeds.
- * The summary at the end comes from closing-line.ts; if vitest dies before it, this script names what had failed or was running.
+ * Runs a tier of the tests with vitest. `--record` also writes each file's duration to test/durations.json.
+ *
+ * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
+ * - `npm test -- smoke`: the gate's few tests against real programs.
+ * - `npm test -- full [CAPABILITY...]`: what the gate leaves out. After an interruption, the same command continues.
+ * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with `short` first, with few fixed seeds.
+ *
+ * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script names what had failed or was running.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { CAPABILITIES, findOwner } from './test/capabilities.ts';
+import { forgetProgress, openProgress, PROGRESS_FILE } from './test/progress.ts';
+import { isInFullTier, listTestFiles, SMOKE } from './test/tiers.ts';
 
-/** Read by the seeded tests; set them to go on for longer. */
-const SOAK = { SKEIN_SOAK: '1', SKEIN_SEEDS: '1000' };
+interface Selection {
+  /** Arguments of `vitest run`. */
+  readonly args: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  /** Called unless the run is interrupted. */
+  readonly onFinished?: () => void;
+}
 
-const [first, ...rest] = process.argv.slice(2);
-const chaos = first === 'chaos';
-const short = chaos && rest[0] === 'short';
-const filters = chaos ? rest.slice(short ? 1 : 0) : process.argv.slice(2);
-const isFiltered = filters.some((each) => !each.startsWith('-'));
-const projects = chaos ? ['slow', 'chaos'] : ['unit', 'system', ...(isFiltered ? ['slow'] : [])];
-const options = [...projects.flatMap((name) => ['--project', name]), ...(short ? ['--maxWorkers=3'] : [])];
+/** One more than the cores, because these tests often wait. */
+const MORE_WORKERS = '--maxWorkers=3';
+const projects = (...names: readonly string[]): string[] => names.flatMap((name) => ['--project', name]);
+const isOption = (arg: string): boolean => arg.startsWith('-');
 
+function select(args: readonly string[]): Selection {
+  const [tier, ...rest] = args;
+  if (tier === 'smoke') return selectSmoke(rest);
+  if (tier === 'full') return selectFull(rest);
+  if (tier !== 'chaos') return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };
+  if (rest[0] === 'short') return { args: [...projects('slow', 'chaos'), MORE_WORKERS, ...rest.slice(1)] };
+  return {
+    args: [...projects('slow', 'chaos'), ...rest],
+    env: { SKEIN_SOAK: '1', SKEIN_SEEDS: process.env.SKEIN_SEEDS ?? '1000' },
+  };
+}
+
+function selectSmoke(options: readonly string[]): Selection {
+  const names = SMOKE.map(({ name }) => name).join('|');
+  return { args: [MORE_WORKERS, '-t', names, ...SMOKE.map(({ file }) => file), ...options], env: { SKEIN_TEST_TIER: 'smoke' } };
+}
+
+function selectFull(args: readonly string[]): Selection {
+  const named = args.filter((arg) => !isOption(arg));
+  const unknown = named.find((name) => !CAPABILITIES.some((capability) => capability === name));
+  if (unknown !== undefined) {
+    console.error(`"${unknown}" is not a capability: choose among ${CAPABILITIES.toSorted().join(', ')}`);
+    process.exit(2);
+  }
+  const files = listTestFiles().filter(
+    (file) => (named.length === 0 || named.includes(findOwner(file) ?? '')) && isInFullTier(file),
+  );
+  const passed = openProgress();
+  // If every file has passed, the interrupted run still gave no verdict, so it starts again.
+  const remaining = files.every((file) => passed.has(file)) ? files : files.filter((file) => !passed.has(file));
+  if (remaining.length < files.length)
+    console.log(`continuing an interrupted run: ${files.length - remaining.length} of ${files.length} files have passed`);
+  return {
+    args: [MORE_WORKERS, ...args.filter(isOption), ...remaining],
+    env: { SKEIN_TEST_PROGRESS: PROGRESS_FILE },
+    onFinished: () => forgetProgress(files),
+  };
+}
+
+const given = process.argv.slice(2);
+const { args, env, onFinished } = select(given.filter((arg) => arg !== '--record'));
 const scratch = mkdtempSync(join(tmpdir(), 'skein-test-run-'));
 const unfinished = join(scratch, 'unfinished');
 const vitest = fileURLToPath(new URL('../node_modules/vitest/vitest.mjs', import.meta.url));
-const child = spawn(process.execPath, [vitest, 'run', ...options, ...filters], {
+const child = spawn(process.execPath, [vitest, 'run', ...args], {
   stdio: 'inherit',
-  env: { ...(chaos && !short ? SOAK : {}), ...process.env, SKEIN_TEST_UNFINISHED: unfinished },
+  env: {
+    ...process.env,
+    ...env,
+    ...(given.includes('--record') ? { SKEIN_TEST_RECORD: '1' } : {}),
+    SKEIN_TEST_UNFINISHED: unfinished,
+  },
 });
 // Ctrl-C reaches the whole process group; vitest ends its workers, and this process ends with it.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => child.kill(signal));
+let isInterrupted = false;
+for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  process.on(signal, () => {
+    isInterrupted = true;
+    child.kill(signal);
+  });
 child.once('close', (code, signal) => {
   process.exitCode = signal === null ? (code ?? 1) : 1;
-  if (existsSync(unfinished)) {
-    process.stdout.write(`\nvitest ended early (${signal ?? `exit ${code}`})\n${readFileSync(unfinished, 'utf8')}`);
-    process.exitCode ||= 1;
-  }
+  const endedEarly = existsSync(unfinished);
+  if (endedEarly) process.stdout.write(`\nvitest ended early (${signal ?? `exit ${code}`})\n${readFileSync(unfinished, 'utf8')}`);
+  if (endedEarly || isInterrupted || signal !== null) process.exitCode ||= 1;
+  else onFinished?.();
   rmSync(scratch, { recursive: true, force: true });
 });

@@ -1,12 +1,13 @@
 /**
  * Installs the real agent programs that `test/real/` runs, at pinned versions, into a folder outside the checkout that every user can
- * read. Run it with `node test/real/install-agents.ts`; it does nothing when these versions are already there.
+ * read. `node test/real/install-agents.ts [PROGRAM...]` installs the named programs, or all, and keeps those that are already there.
  *
  * No install script of an npm package runs, and none of the programs is started here.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 
 /** Not below /tmp, which the sandbox hides, nor below a home directory, which other users cannot read. */
 export const AGENTS_FOLDER = process.env.SKEIN_TEST_AGENTS ?? '/var/tmp/skein-test-agents';
@@ -32,9 +33,12 @@ const AIDER_FOLDER = join(AGENTS_FOLDER, AIDER.replace('==', '-'));
 
 const STAMP = join(AGENTS_FOLDER, 'installed.json');
 
-/** True when exactly the pinned versions are installed. */
-export function areAgentsInstalled(): boolean {
-  return existsSync(STAMP) && readFileSync(STAMP, 'utf8') === JSON.stringify(PROGRAMS);
+const ALL = Object.keys(PROGRAMS) as AgentProgram[];
+
+/** True when the pinned version of each program is installed. */
+export function areAgentsInstalled(programs: readonly AgentProgram[] = ALL): boolean {
+  const installed = existsSync(STAMP) ? JSON.parse(readFileSync(STAMP, 'utf8')) : {};
+  return programs.every((program) => isDeepStrictEqual(installed[program], PROGRAMS[program]));
 }
 
 /** True when the pinned aider is installed, which a machine without a suitable Python cannot do. */
@@ -42,19 +46,20 @@ export function isAiderInstalled(): boolean {
   return existsSync(join(AGENTS_BIN, 'aider')) && readlinkSync(join(AGENTS_BIN, 'aider')).startsWith(AIDER_FOLDER);
 }
 
-function install(): void {
+function install(programs: readonly AgentProgram[]): void {
+  const wanted = Object.entries(PROGRAMS).filter(([name]) => programs.includes(name) || areAgentsInstalled([name]));
   rmSync(STAMP, { force: true });
   rmSync(AGENTS_BIN, { recursive: true, force: true });
   mkdirSync(AGENTS_BIN, { recursive: true });
-  const dependencies = Object.fromEntries(Object.values(PROGRAMS).map(({ name, version }) => [name, version]));
+  const dependencies = Object.fromEntries(wanted.map(([, { name, version }]) => [name, version]));
   writeFileSync(join(AGENTS_FOLDER, 'package.json'), JSON.stringify({ private: true, dependencies }));
   execFileSync('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: AGENTS_FOLDER, stdio: 'inherit' });
-  for (const [program, { name, file }] of Object.entries(PROGRAMS)) {
+  for (const [program, { name, file }] of wanted) {
     const target = join(AGENTS_FOLDER, 'node_modules', name, file);
     if (!existsSync(target)) throw new Error(`${name} was installed, but ${target} is missing`);
     symlinkSync(target, join(AGENTS_BIN, program));
   }
-  writeFileSync(STAMP, JSON.stringify(PROGRAMS));
+  writeFileSync(STAMP, JSON.stringify(Object.fromEntries(wanted)));
 }
 
 function installAider(): void {
@@ -72,7 +77,11 @@ function installAider(): void {
 
 if (import.meta.main) {
   process.umask(0o022);
-  if (!areAgentsInstalled()) install();
-  if (!isAiderInstalled()) installAider();
+  const named = process.argv.slice(2) as AgentProgram[];
+  const unknown = named.find((name) => !ALL.includes(name));
+  if (unknown !== undefined) throw new Error(`unknown agent program ${unknown}: choose among ${ALL.join(', ')}`);
+  const programs = named.length > 0 ? named : ALL;
+  if (!areAgentsInstalled(programs)) install(programs);
+  if (named.length === 0 && !isAiderInstalled()) installAider();
   console.log(AGENTS_BIN);
 }

@@ -12,11 +12,13 @@ import { AGENTS_BIN, areAgentsInstalled } from './install-agents.ts';
 import { ScriptedModel } from './scripted-model.ts';
 import { type Account, loginFile } from './token-endpoint.ts';
 
-/** For `it.skipIf(!hasRealAgents)`. */
-export const hasRealAgents: boolean =
-  areAgentsInstalled() &&
+/** For `it.skipIf(!hasClaude)`, in a test that needs no other agent program. */
+export const hasClaude: boolean =
+  areAgentsInstalled(['claude']) &&
   process.getuid?.() === 0 &&
   spawnSync('unshare', ['--net', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
+/** For `it.skipIf(!hasRealAgents)`. */
+export const hasRealAgents: boolean = hasClaude && areAgentsInstalled();
 
 export const NOBODY = 65534;
 const MODEL_PORT = 8099;

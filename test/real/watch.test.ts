@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { sha256Hex } from '../../src/core/kernel/index.ts';
 import { SEED, SOAK } from '../seeds.ts';
 import { forwardPort, hasGitea, startGitea } from './gitea.ts';
-import { hasRealAgents, isolatedMachine } from './isolated-machine.ts';
+import { hasClaude, isolatedMachine } from './isolated-machine.ts';
 import { watchedRepository } from './watched-repository.ts';
 
 const [QUESTION, RED_CI, LINE_COMMENT, CONFLICT, BLOCKER, BLOCKED, STRANGER] = [2, 3, 4, 5, 6, 7, 8];
@@ -31,7 +31,7 @@ function turnOf(prompt: string) {
   return ticket === 1 ? { ...first, run: `(${SPYING}) 2>&1 | tr '\\0' '\\n' | sort -u; ${first.run}` } : first;
 }
 
-it.skipIf(!hasGitea || !hasRealAgents).for(SOAK ? [0, 20] : [20])(
+it.skipIf(!hasGitea || !hasClaude).for(SOAK ? [0, 20] : [20])(
   'with Gitea and Claude Code, ten tickets end as ten merged pull requests across %i kills',
   { timeout: 1_200_000 },
   async (kills, { annotate, signal }) => {

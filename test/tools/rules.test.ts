@@ -27,6 +27,9 @@ const home = ['', 'home', 'somebody', 'skein'].join('/'); // put together here, 
 
 /** rule, what is planted, and what tidy must say about it. */
 const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Planted, says: string])[] = [
+  ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
+  ['test-owners', 'a test without a duration', { 'test/core/a.test.ts': '' }, 'run npm test -- --record test/core/a.test.ts'],
+  ['test-owners', 'the duration of a deleted test', { 'test/durations.json': '{ "a.test.ts": 1 }' }, 'a.test.ts does not exist'],
   [
     'layers',
     'a room below imports one above',

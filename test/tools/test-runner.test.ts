@@ -1,27 +1,28 @@
-/** What `npm test` prints at its end, on a project of three tests: the closing line, slow tests and skipped ones. */
+/** The test runner, on a small project of its own: what it selects, what it prints at its end, and how it continues. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { allowedSkips, reasonFor } from '../../tools/allowed-skips.ts';
+import { allowedSkips, reasonFor } from '../../tools/test/allowed-skips.ts';
+import { SMOKE } from '../../tools/test/tiers.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 describe('npm test', () => {
   let project = '';
-  const run = (ci: string): { code: number | null; lines: string[] } => {
+  const run = (ci: string, ...args: string[]): { code: number | null; lines: string[] } => {
     const env = { PATH: process.env.PATH!, NO_COLOR: '1', CI: ci };
-    const result = spawnSync(process.execPath, ['tools/test.ts'], { cwd: project, encoding: 'utf8', env });
+    const result = spawnSync(process.execPath, ['tools/test.ts', ...args], { cwd: project, encoding: 'utf8', env });
     return { code: result.status, lines: result.stdout.trimEnd().split('\n') };
   };
   beforeAll(() => {
     project = mkdtempSync(join(tmpdir(), 'skein-tests-'));
     symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
     const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'vitest.config.ts'];
-    for (const file of ['tools/test.ts', 'tools/closing-line.ts', 'tools/allowed-skips.ts', ...setUp]) {
-      cpSync(join(root, file), join(project, file));
+    for (const file of ['tools/test.ts', 'tools/test', ...setUp]) {
+      cpSync(join(root, file), join(project, file), { recursive: true });
     }
     mkdirSync(join(project, 'src/runtime/embedded'), { recursive: true });
     writeFileSync(join(project, 'src/runtime/embedded/checking.ts'), ''); // what every test is set up with checks no schema here
@@ -106,6 +107,52 @@ describe('npm test', () => {
     expect(lines.slice(lines.indexOf('vitest ended early (SIGKILL)'))).toContain(
       'FAILED test/failing/fatal.test.ts (did not finish)',
     );
+  });
+
+  it('fails the smoke set if one of its tests did not run', () => {
+    rmSync(join(project, 'test/failing'), { recursive: true, force: true });
+    mkdirSync(join(project, 'test/cluster'));
+    const [{ name }] = SMOKE.filter(({ file }) => file === 'test/cluster/example.test.ts');
+    const tests = `import { it } from 'vitest';\nit('${name}', () => {});\nit('is not selected', () => { throw new Error(); });`;
+    writeFileSync(join(project, 'test/cluster/example.test.ts'), tests);
+    const { code, lines } = run('1', 'smoke');
+    expect([code, lines.at(-1)]).toEqual([1, `1 passed, ${SMOKE.length - 1} failed, 0 skipped`]);
+    expect(lines.at(-2)).toContain('(this smoke test did not run)');
+  });
+
+  it('continues an interrupted full run of a capability, unless the tree has changed', () => {
+    spawnSync('git', ['init', '-q'], { cwd: project });
+    for (const folder of ['.ci', 'test/packed']) mkdirSync(join(project, folder));
+    writeFileSync(join(project, '.gitignore'), 'node_modules\n.ci\n');
+    const write = (name: string, body: string) =>
+      writeFileSync(
+        join(project, `test/packed/${name}.test.ts`),
+        `import { existsSync, readFileSync, rmSync } from 'node:fs';\nimport { expect, it } from 'vitest';\nit('${name}', async () => {${body}});`,
+      );
+    write('passes', '');
+    write('fails', 'expect(1).toBe(2);');
+    write(
+      'interrupts',
+      `if (!existsSync('.ci/interrupt')) return;
+       rmSync('.ci/interrupt');
+       await expect.poll(() => readFileSync('.ci/progress', 'utf8')).toContain('passes');
+       process.kill(process.ppid, 'SIGKILL');
+       process.kill(process.pid, 'SIGKILL');`,
+    );
+    const interrupt = () => {
+      writeFileSync(join(project, '.ci/interrupt'), '');
+      expect(run('', 'full', 'surfaces').lines).toContain('vitest ended early (SIGKILL)');
+    };
+
+    interrupt();
+    const continued = run('', 'full', 'surfaces');
+    expect(continued.lines[0]).toBe('continuing an interrupted run: 1 of 3 files have passed');
+    expect(continued.lines.slice(-2)).toEqual(['FAILED test/packed/fails.test.ts > fails', '1 passed, 1 failed, 0 skipped']);
+    expect(continued.code).toBe(1);
+    interrupt(); // the finished run has left no progress, so the interrupting file runs again
+    write('fails', '');
+    expect(run('', 'full', 'surfaces', '--record').lines.at(-1)).toBe('3 passed, 0 failed, 0 skipped');
+    expect(Object.keys(JSON.parse(readFileSync(join(project, 'test/durations.json'), 'utf8')))).toHaveLength(3);
   });
 });
 

@@ -1,19 +1,17 @@
 /**
- * A vitest reporter for the end of a run: tests that were slow and why, tests that were skipped and whether that is agreed
- * (test/allowed-skips.txt), areas over their share of time, and why tests failed. Because a server often keeps only the end of
- * a log, the names of the failed tests come after all that, one `FAILED` line each, followed only by the counts.
- * With CI set, a skipped test that is not on the list fails the run.
+ * A vitest reporter that ends a run with the slow tests, the skipped tests and the causes of failures. Because a server often keeps
+ * only the end of a log, the names of the failed tests come last, one `FAILED` line each, followed only by the counts.
+ * With CI set, a skipped test that is not in test/allowed-skips.txt fails the run.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { TestCase, TestModule } from 'vitest/node';
 import { allowedSkips, reasonFor } from './allowed-skips.ts';
+import { SMOKE } from './tiers.ts';
 
 const SLOW_MS = 2_000;
 const LONGEST_REASON = 2_000; // characters
-const BUDGET_MS: Readonly<Record<string, number>> = { src: 30_000 };
-const AREA_BUDGET_MS = 10_000; // of the whole, which two workers share: together they keep `npm test` within 2 minutes on two cores
 
 interface Failure {
   readonly name: string;
@@ -27,39 +25,43 @@ export default class ClosingLine {
   readonly #failed: string[] = [];
 
   onTestModuleQueued(module: TestModule): void {
-    this.#running.add(pathOf(module));
+    this.#running.add(modulePath(module));
     this.#save();
   }
 
   onTestCaseResult(test: TestCase): void {
     if (test.result().state !== 'failed') return;
-    this.#failed.push(nameOf(test));
+    this.#failed.push(testName(test));
     this.#save();
   }
 
   onTestModuleEnd(module: TestModule): void {
-    this.#running.delete(pathOf(module));
+    this.#running.delete(modulePath(module));
     this.#failed.push(...outsideTests(module).map(({ name }) => name));
     this.#save();
   }
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
-    const tests = modules.flatMap((module) => [...module.children.allTests()]);
+    const isSmoke = process.env.SKEIN_TEST_TIER === 'smoke';
+    const tests = modules
+      .flatMap((module) => [...module.children.allTests()])
+      .filter((test) => !isSmoke || SMOKE.some(({ name }) => test.fullName.includes(name)));
     const inState = (state: string): TestCase[] => tests.filter((test) => test.result().state === state);
     const failures: Failure[] = [
-      ...inState('failed').map((test) => ({ name: nameOf(test), errors: test.result().errors ?? [] })),
+      ...inState('failed').map((test) => ({ name: testName(test), errors: test.result().errors ?? [] })),
       ...modules.flatMap(outsideTests),
       ...[...this.#running].map((path) => ({ name: `${path} (did not finish)`, errors: [] })),
       ...unhandled.map((error) => ({ name: unhandledName(error), errors: [error] })),
+      ...(isSmoke ? missingSmokeTests(tests) : []),
     ];
-    const lines = [...slow(tests), ...overBudget(modules)];
-    const allowed = allowedSkips(readFileSync(new URL('../test/allowed-skips.txt', import.meta.url), 'utf8'));
+    const lines = slow(tests);
+    const allowed = allowedSkips(readFileSync(new URL('../../test/allowed-skips.txt', import.meta.url), 'utf8'));
     for (const test of inState('skipped')) {
       const reason = reasonFor(test.fullName, allowed);
       lines.push(
         `skipped: ${test.fullName} (${reason ?? 'not in test/allowed-skips.txt: make it run, or add it with a reason'})`,
       );
-      if (reason === null && (process.env.CI ?? '') !== '') failures.push({ name: `${nameOf(test)} (skipped)`, errors: [] });
+      if (reason === null && (process.env.CI ?? '') !== '') failures.push({ name: `${testName(test)} (skipped)`, errors: [] });
     }
     for (const { name, errors } of failures)
       if (errors.length > 0) lines.push(`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`));
@@ -76,16 +78,16 @@ export default class ClosingLine {
   }
 }
 
-const pathOf = (module: TestModule): string => relative(process.cwd(), module.moduleId);
-const nameOf = (test: TestCase): string => `${pathOf(test.module)} > ${test.fullName}`;
+const modulePath = (module: TestModule): string => relative(process.cwd(), module.moduleId);
+const testName = (test: TestCase): string => `${modulePath(test.module)} > ${test.fullName}`;
 const failedLine = (name: string): string => `FAILED ${name.replaceAll('\n', ' ')}`;
 
 /** A file that does not load, and a hook that throws, have no test to fail. */
 function outsideTests(module: TestModule): Failure[] {
   return [
-    { name: `${pathOf(module)} (loading or a hook)`, errors: module.errors() },
+    { name: `${modulePath(module)} (loading or a hook)`, errors: module.errors() },
     ...[...module.children.allSuites()].map((suite) => ({
-      name: `${pathOf(module)} > ${suite.fullName} (a hook)`,
+      name: `${modulePath(module)} > ${suite.fullName} (a hook)`,
       errors: suite.errors(),
     })),
   ].filter(({ errors }) => errors.length > 0);
@@ -122,19 +124,12 @@ function slow(tests: readonly TestCase[]): string[] {
   });
 }
 
-function overBudget(modules: readonly TestModule[]): string[] {
-  const spent = new Map<string, number>();
-  for (const module of modules) {
-    if (!['unit', 'system'].includes(module.project.name)) continue; // not part of `npm test`
-    const [top, folder] = relative(process.cwd(), module.moduleId).split(/[\\/]/);
-    const area = top === 'test' ? `test/${folder}` : (top ?? '');
-    spent.set(area, (spent.get(area) ?? 0) + module.diagnostic().duration / module.project.config.maxWorkers);
-  }
-  return [...spent].flatMap(([area, ms]) => {
-    const budget = BUDGET_MS[area] ?? AREA_BUDGET_MS;
-    if (ms <= budget) return [];
-    return [`over budget: ${area} took ${seconds(ms)} of ${seconds(budget)}`];
-  });
+/** A smoke test that was renamed, or skipped for a missing tool, has checked nothing. */
+function missingSmokeTests(tests: readonly TestCase[]): Failure[] {
+  const ran = tests.filter((test) => ['passed', 'failed'].includes(test.result().state));
+  return SMOKE.filter(
+    ({ file, name }) => !ran.some((test) => modulePath(test.module) === file && test.fullName.includes(name)),
+  ).map(({ file, name }) => ({ name: `${file} > ${name} (this smoke test did not run)`, errors: [] }));
 }
 
 function seconds(ms: number): string {

@@ -1,0 +1,126 @@
+# Sourced by .ci/run. Installs the outside programs that tests need, and keeps them between runs.
+
+# Not below /tmp, which a sandbox hides.
+tools="${XDG_CACHE_HOME:-$HOME/.cache}/skein-ci"
+PATH="$PATH:$tools/only"
+export SKEIN_TEST_MODELS="$tools-models"
+
+# Prints the tools of the gate or of a capability. A name is a Debian package in debian_command, or has an install_ function.
+tools_for() {
+  case "$1" in
+    gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
+    core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
+    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven cargo go ruff managers agents ;;
+    watch) echo postgresql nats-server iproute2 gitea schemas claude ;;
+    fleet) echo postgresql nats-server python3-pip maven kafka ;;
+    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment maven kafka ;;
+    llm) echo postgresql nats-server chromium llama ;;
+    memory) echo postgresql nats-server redis-server llama models ;;
+    mesh) echo postgresql nats-server ;;
+    surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go ;;
+    *) return 1 ;;
+  esac
+}
+
+# Prints a command that the Debian package provides, and fails for any other tool.
+debian_command() {
+  case "$1" in
+    postgresql) echo pg_ctlcluster ;;
+    iproute2) echo ip ;;
+    bubblewrap) echo bwrap ;;
+    gnupg) echo gpg ;;
+    openssh-client) echo ssh-keygen ;;
+    python3-pytest) echo pytest-3 ;;
+    python3-pip) echo pip3 ;;
+    maven) echo mvn ;;
+    cargo | chromium | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    *) return 1 ;;
+  esac
+}
+
+# Installs the named tools. One that cannot be installed is reported, and the tests that need it are skipped by name.
+install_tools() {
+  local tool command missing=() others=()
+  for tool in $(printf '%s\n' "$@" | sort -u); do
+    if command=$(debian_command "$tool"); then
+      command -v "$command" > /dev/null || missing+=("$tool")
+    else
+      others+=("$tool")
+    fi
+  done
+  [ "${#missing[@]}" = 0 ] || install_debian_packages "${missing[@]}"
+  for tool in ${others[@]+"${others[@]}"}; do
+    "install_$tool" > "$logs/install" 2>&1 || { tail -n 5 "$logs/install" && echo "could not install $tool"; }
+  done
+}
+
+install_debian_packages() {
+  if ! command -v apt-get > /dev/null || [ "$(id -u)" != 0 ]; then
+    echo "could not install $*: that needs apt-get and root"
+    return
+  fi
+  local package install=(env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends)
+  apt-get update -qq > /dev/null || true
+  "${install[@]}" "$@" > /dev/null && return
+  for package in "$@"; do "${install[@]}" "$package" > /dev/null || echo "could not install $package"; done
+}
+
+# from_conda NAME 'PACKAGE...' COMMAND...: puts only these commands on PATH, and none of what came with them.
+from_conda() {
+  local prefix="$tools-$1" packages command
+  read -ra packages <<< "$2"
+  shift 2
+  for command in "$@"; do
+    command -v "$command" > /dev/null && continue
+    [ -x "$prefix/bin/$command" ] || micromamba create -y -q -p "$prefix" -c conda-forge "${packages[@]}" || return
+    mkdir -p "$tools/only" && ln -sf "$prefix/bin/$command" "$tools/only/$command" || return
+  done
+}
+
+install_actionlint() { from_conda workflows actionlint actionlint; }
+install_deployment() { from_conda cluster 'vault kubernetes-helm docker-compose' vault helm docker-compose; }
+install_gitea() { from_conda forge gitea=1.25.5 gitea; }
+install_go() { from_conda go go go gofmt; }
+install_llama() { from_conda llama llama.cpp llama-server; }
+install_ruff() { from_conda scanner ruff ruff; }
+install_seaweedfs() { from_conda storage seaweedfs=4.18 weed; }
+install_claude() { node_modules/.bin/node test/real/install-agents.ts claude; }
+install_agents() { node_modules/.bin/node test/real/install-agents.ts; }
+
+install_kafka() {
+  [ ! -d "$tools-kafka" ] || return 0
+  mkdir -p "$logs/kafka" "$(dirname "$tools")" && cp test/fixtures/kafka-pom.xml "$logs/kafka/pom.xml" &&
+    timeout 240 mvn -q -B -f "$logs/kafka/pom.xml" dependency:copy-dependencies -DoutputDirectory="$logs/kafka/jars" &&
+    mv "$logs/kafka/jars" "$tools-kafka"
+}
+
+# Transformers.js takes 475 MB, and is therefore no dependency.
+install_models() {
+  local models=$SKEIN_TEST_MODELS
+  [ ! -f "$models/reranker/onnx/model.onnx" ] || return 0
+  npm install --prefix "$models" --ignore-scripts --loglevel=error @huggingface/transformers@4.3.2 &&
+    python3 -m pip install --quiet --target "$models/python" onnx==1.24.0 safetensors==0.8.0 huggingface_hub==2.8.0 &&
+    PYTHONPATH="$models/python" python3 test/real/export-reranker.py "$models/reranker"
+}
+
+# GitHub's OpenAPI description is one file of a 400 MB package, which is therefore no dependency.
+install_schemas() {
+  local file=api.github.com.json
+  [ ! -f "$tools-schemas/$file" ] || return 0
+  (cd "$logs" && npm pack --loglevel=error @octokit/openapi@24.0.0 &&
+    tar -xzf octokit-openapi-24.0.0.tgz --strip-components=2 "package/generated/$file") &&
+    mkdir -p "$tools-schemas" && mv "$logs/$file" "$tools-schemas/$file"
+}
+
+# For dependency installs in pnpm and yarn projects.
+managers="$tools-managers"
+install_managers() {
+  [ -x "$managers/bin/pnpm" ] && [ -x "$managers/bin/yarn" ] && return 0
+  npm install --global --prefix "$managers" --ignore-scripts --loglevel=error pnpm@10.18.0 yarn@1.22.22
+}
+
+python_tools="$tools-python"
+install_python_tools() {
+  [ -x "$python_tools/bin/python" ] || python3 -m venv --clear --without-pip "$python_tools" || return
+  python3 -m pip --python "$python_tools/bin/python" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+}

@@ -1,0 +1,30 @@
+name: Full suite
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    strategy:
+      fail-fast: false
+      matrix:
+        capability: [core, runs, watch, fleet, cluster, llm, memory, mesh, surfaces]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: node:24-bookworm
+      # The tests create namespaces and mounts, and leave killed processes for an init process to reap.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/machine
+        with:
+          cache: ${{ matrix.capability }}
+      - run: .ci/run full ${{ matrix.capability }}

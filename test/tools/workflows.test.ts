@@ -1,0 +1,29 @@
+/** `.ci/run` and the GitHub Actions workflows that call it. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { CAPABILITIES } from '../../tools/test/capabilities.ts';
+
+const run = (command: string, ...args: string[]) => spawnSync(command, args, { encoding: 'utf8' });
+
+it.skipIf(run('actionlint', '-version').status !== 0)('the workflows are valid (needs actionlint)', () => {
+  expect(run('actionlint')).toMatchObject({ status: 0, stdout: '' });
+});
+
+it('the nightly workflow runs every capability', () => {
+  const { jobs } = parse(readFileSync('.github/workflows/full.yml', 'utf8'));
+  expect(jobs.full.strategy.matrix.capability.toSorted()).toEqual(CAPABILITIES.toSorted());
+});
+
+it('.ci/run refuses an unknown capability, and lists the known ones', () => {
+  const { status, stderr } = run('bash', '.ci/run', 'full', 'core', 'meshes');
+  expect([status, stderr]).toEqual([2, expect.stringContaining('"meshes" is not a capability')]);
+  expect(stderr.trim().split('among: ')[1].split(' ').toSorted()).toEqual(CAPABILITIES.toSorted());
+});
+
+it.for(['gate', ...CAPABILITIES])('.ci/run can install every tool of %s', (name) => {
+  const script = `source .ci/tools.sh; needed=$(tools_for ${name}) || exit 1
+    for tool in $needed; do debian_command "$tool" > /dev/null || declare -F "install_$tool" > /dev/null || echo "$tool"; done`;
+  expect(run('bash', '-c', script)).toMatchObject({ status: 0, stdout: '' });
+});

@@ -1,0 +1,82 @@
+/** The capability that owns each test file. `.ci/run full CAPABILITY` runs a capability's longer tests. */
+import { matchesGlob } from 'node:path';
+
+/** The first capability with a matching pattern owns the file. Patterns leave out `.test.ts`. */
+const PATTERNS = {
+  watch: [
+    '{src,test}/features/forges/**',
+    '{src,test}/operations/{watch,coding}/**',
+    'test/operations/watch*',
+    'test/cluster/{watch,coding}',
+    'test/real/{gitea,one-ticket,pull-requests,watch*}',
+    'test/features/run/pull-requests',
+    'examples/watch/**',
+  ],
+  llm: [
+    '{src,test}/features/{llm,models}/**',
+    'test/{chaos,manual}/model-servers',
+    'test/real/{chat-page,kv-admission}',
+    'examples/ai-sdk/**',
+  ],
+  memory: [
+    '{src,test}/features/memory/**',
+    'test/{chaos,cluster,manual}/memory*',
+    'test/manual/semantic-recall',
+    'test/real/{embeddings,local-models}',
+    'examples/memory/**',
+  ],
+  mesh: [
+    '{src,test}/features/{mesh,shards}/**',
+    '{src,test}/features/fleet/{mesh,shards}/**',
+    'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
+    'test/chaos/liars',
+    'test/manual/{coordinated-actions,scatter-gather}',
+    'examples/{incident,quorum-vote}/**',
+  ],
+  surfaces: [
+    '{src,test}/surfaces/**',
+    'test/{packed,public-api}/**',
+    'test/cluster/console*',
+    'test/manual/{cli,getting-started,http-api,readme}',
+  ],
+  cluster: [
+    '{src,test}/runtime/{nats,postgres}/**',
+    'test/{cluster,chaos/cluster}/**',
+    'test/chaos/machines',
+    'test/manual/{cluster,multiple-machines}',
+    'test/real/prometheus',
+  ],
+  fleet: [
+    '{src,test}/features/{fleet,flow,decide}/**',
+    'test/chaos/{fleet-kill,flood}',
+    'test/manual/{approvals,budgets,decide,durable-execution,external-agents,feature-flags,fleets,flows,messages,soak,testing,users}',
+    'test/real/python',
+    'examples/{support-desk,trading}/**',
+  ],
+  core: [
+    '{src,test}/{core,runtime,platform,operations}/**',
+    'test/features/simulate/**',
+    'test/tools/**',
+    'test/chaos/{alerts,backup,halt,linearizability,power-cut}',
+    'test/manual/{audit*,backup,contracts,halt,hosts,policy,retention,simulation}',
+    'test/real/{confinement,object-storage}',
+  ],
+  runs: [
+    '{src,test}/features/run/**',
+    'test/chaos/{interrupted,kill}',
+    'test/manual/{reputation,run*,task-files}',
+    'test/real/{acp,agent-memory,agents,draft,logins,logs,sandboxes}',
+    'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
+    'test/real/{earlier-version,git,land,secrets}',
+    'examples/delegation/**',
+  ],
+} as const;
+
+export type Capability = keyof typeof PATTERNS;
+export const CAPABILITIES = Object.keys(PATTERNS) as readonly Capability[];
+
+/** The capability that owns a test file, given its path in the repository, or null if no pattern matches. */
+export function findOwner(file: string): Capability | null {
+  const stem = file.replace(/\.test\.ts$/, '');
+  return CAPABILITIES.find((capability) => PATTERNS[capability].some((glob) => matchesGlob(stem, glob))) ?? null;
+}

@@ -1,0 +1,124 @@
+/** Which test files run when: in `npm test`, in the gate's smoke set, or in `.ci/run full`. */
+import { globSync, readFileSync } from 'node:fs';
+import { matchesGlob } from 'node:path';
+
+/** The gate runs the tests of each file whose full name contains `name`. Each entry must pass at least one test. */
+export const SMOKE: readonly { readonly file: string; readonly name: string }[] = [
+  { file: 'test/real/one-ticket.test.ts', name: 'one ticket becomes a merged pull request' },
+  { file: 'test/cluster/example.test.ts', name: 'finishes the tickets of a killed node once' },
+  { file: 'test/surfaces/console/runs-review.test.ts', name: 'with Chromium, a review' },
+  { file: 'test/packed/packed.test.ts', name: 'what is published' },
+  { file: 'test/packed/packed.test.ts', name: 'installed globally from a git URL' },
+];
+
+/** Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>` selects them too. */
+export const SLOW: readonly string[] = [
+  'examples/{ai-sdk,support-desk}/fleet.test.ts',
+  'examples/quorum-vote/main.test.ts',
+  'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
+  'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
+  'test/features/flow/{approvals,calls,compensations,data,lost-waits,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
+  'test/runtime/store/prune.test.ts',
+  'test/features/shards/{halts,requests}.test.ts',
+  'test/surfaces/cli/{home,mesh-module,soak,up}.test.ts',
+  'test/manual/*.test.ts',
+  'test/features/llm/*.test.ts',
+  'test/{features/fleet,surfaces/cli}/project/*.test.ts',
+  'examples/memory/main.test.ts',
+  'src/features/run/goals/health/health.test.ts',
+  'src/features/run/goals/lint/lint.test.ts',
+  'src/features/run/goals/mutants/mutants.test.ts',
+  'src/features/run/goals/types/truth.test.ts',
+  'test/operations/backup/backup.test.ts',
+  'test/operations/coding/*.test.ts',
+  'test/operations/ledger/{logs,postmortem}.test.ts',
+  'test/features/memory/consensus/{group,simulation}.test.ts',
+  'test/features/memory/{aged,configurations,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
+  'test/features/fleet/mesh/{act,cascade,handlers,join}.test.ts',
+  'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
+  'test/features/forges/{github,linear}.test.ts',
+  'test/features/models/run.test.ts',
+  'test/features/run/{catalogue,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-requests,reputation,review,screening,verdict}.test.ts',
+  'test/features/run/checks/{activities,changes,dependencies,private-copies}.test.ts',
+  'test/features/run/goals/goals.test.ts',
+  'test/features/run/routing/{added-tasks,machines}.test.ts',
+  'test/features/shards/shards.test.ts',
+  'test/features/simulate/command.test.ts',
+  'test/features/run/context/{memory,run}.test.ts',
+  'test/core/governance/{alerts,contracts,run}.test.ts',
+  'test/platform/halt/fleet.test.ts',
+  'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',
+  'test/features/run/model-agent/run.test.ts',
+  'test/features/run/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
+  'test/runtime/store/kill.test.ts',
+  'test/runtime/warden/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
+  'test/surfaces/cli/{bad-input,signals}.test.ts',
+  'test/tools/test-runner.test.ts',
+];
+
+/** Never in `npm test`, and each file in a process of its own: outside programs, killed processes, live meshes. */
+export const LONG: readonly string[] = [
+  'test/features/fleet/tracing/*.test.ts',
+  'examples/delegation/demonstration.test.ts',
+  'examples/incident/main.test.ts',
+  'examples/{trading,watch}/main.test.ts',
+  'test/operations/watch{,-linear}.test.ts',
+  'test/features/flow/killed.test.ts',
+  'test/features/memory/{cutting-world,verbs}.test.ts',
+  'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',
+  'test/features/run/checks/{languages,verification}.test.ts',
+  'test/features/run/kill/{crash,elsewhere,kill}.test.ts',
+  'test/features/run/pains/pains.test.ts',
+  'test/features/run/perf/responsive.test.ts',
+  'test/features/shards/growth.test.ts',
+  'test/platform/halt/levels.test.ts',
+  'test/runtime/bus/{crowd,hosts}.test.ts',
+  'test/runtime/nats/{bus,deployments,halt,hosts,leases,members,register,storm}.test.ts',
+  'test/{runtime/postgres,cluster}/**/*.test.ts',
+  'test/surfaces/http/runs.test.ts',
+  'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
+  'test/surfaces/console/*.test.ts',
+  'test/surfaces/http/inbox.test.ts',
+  'test/surfaces/http/{fleets,fleets-cluster}.test.ts',
+  'test/surfaces/mcp/mcp.test.ts',
+  'test/surfaces/{mcp/mcp,a2a/a2a}-fleet.test.ts',
+  'test/surfaces/http/records.test.ts',
+  'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
+  'test/surfaces/report/browser.test.ts',
+  'test/surfaces/http/{guard,oidc}.test.ts',
+  'test/{chaos,packed,real}/**/*.test.ts',
+];
+
+/** `npm test` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
+export const SEEDED: readonly string[] = [
+  'test/features/fleet/{addressing,failure-model,testing}.test.ts',
+  'test/core/host/cold-records.test.ts',
+  'src/features/memory/core/convergence.test.ts',
+  'test/features/flow/{canary,storm,storm-handlers}.test.ts',
+  'test/features/memory/{consensus/simulation,model}.test.ts',
+  'test/features/mesh/{members/simulation,sentences}.test.ts',
+  'test/features/models/storm.test.ts',
+  'test/features/run/routing/properties.test.ts',
+  'test/features/run/simulation/work.test.ts',
+  'test/features/shards/storm.test.ts',
+  'test/core/governance/cedar.test.ts',
+  'test/core/host/moves.test.ts',
+  'test/core/protocol/{hostile-frames,verdicts}.test.ts',
+  'test/runtime/simulation/spine/spine.test.ts',
+];
+
+/** Unit tests that start processes. They run in forked workers, because a start from a vitest thread takes several times as long. */
+export const MACHINE: readonly string[] = [
+  'src/runtime/embedded/**/*.test.ts',
+  'src/{features,operations}/*/{io,goals,adapters}/**/*.test.ts',
+];
+
+/** Every test file below the working directory, sorted. */
+export function listTestFiles(): string[] {
+  return globSync('{src,test,examples}/**/*.test.ts', { exclude: ['test/fixtures/**', '**/node_modules'] }).toSorted();
+}
+
+/** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate may skip for a missing tool. */
+export function isInFullTier(file: string): boolean {
+  return [...SLOW, ...LONG].some((glob) => matchesGlob(file, glob)) || /\.(?:skipIf|runIf)\(/.test(readFileSync(file, 'utf8'));
+}
