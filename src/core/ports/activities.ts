@@ -1,11 +1,18 @@
+/**
+ * The port through which a host runs activities: the slow or external work, such as a command or a model call, that actors
+ * request.
+ */
 import type { Id } from '../kernel/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import type { Activity, Outcome } from './room.ts';
 
+/**
+ * An activity as the host starts it. `room` names the requesting actor, and `causation` is the id of the message that led to it.
+ */
 export interface ActivityRequest extends Activity {
   readonly room: string;
   readonly key: string;
-  /** The same for every re-run of an idempotent activity: realm, host, room, key and fence. */
+  /** Stays the same when an idempotent activity runs again. Built from the realm, host, actor, key and fencing token. */
   readonly idempotencyKey: string;
   readonly causation: Id | null;
 }
@@ -13,9 +20,9 @@ export interface ActivityRequest extends Activity {
 /** Runs activities. `done` is called exactly once for each `start`, never before `start` returns. */
 export interface Activities {
   start(request: ActivityRequest, done: (outcome: Outcome) => void): void;
-  /** The activity still reports an outcome: `cancelled`, or what it reached before. */
+  /** Requests cancellation. The activity still reports one outcome: `cancelled`, or its result if it had already finished. */
   cancel(room: string, key: string, fence: number): void;
 }
 
-/** Asked at the one exit to the world, for every activity that gate and halt let pass. null = go. */
+/** The last check before an activity starts, after the policy gate and halts have allowed it. Returns null to let it start. */
 export type Permit = (request: ActivityRequest) => Refusal | null;

@@ -1,4 +1,4 @@
-/** Bytes too large for a record, by content: an output, a diff, a set of verdicts. */
+/** References to content-addressed blobs, which store data too large for a record, such as a command's output or a diff. */
 export interface BlobRef {
   /** SHA-256, 64 hexadecimal digits. */
   readonly sha256: string;

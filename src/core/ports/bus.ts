@@ -1,23 +1,30 @@
+/** The port for messaging between hosts, with group membership and the connection settings of the NATS implementation. */
 import type { Envelope, Receive } from '../protocol/index.ts';
 
-/** Carries envelopes between the hosts of one realm: at least once, in order per sender, receiver and priority. */
+/**
+ * Delivers envelopes between the hosts of one realm (a namespace of hosts). Delivery is at least once, and ordered for each
+ * combination of sender, receiver and priority.
+ */
 export interface Bus {
-  /** True while nobody can be reached, for a reason that is no receiver's: durable messages wait for its end, and no try is counted. */
+  /** True while the bus itself is down. Durable messages then wait for it to recover without using up delivery attempts. */
   readonly isAway?: boolean;
-  /** Never fails and never blocks. Above the peer's high water `pressured` answers true for it. */
+  /** Never fails and never blocks. Use `pressured` to detect that messages for a receiver are piling up. */
   send(envelope: Envelope): void;
-  /** True while more than 1,024 messages wait for this audience: stop feeding bulk work that fills it. */
+  /** Backpressure signal: true while more than 1,024 messages are queued for this audience. Callers should pause bulk work. */
   pressured(audience: string): boolean;
-  /** `address` is a host, a group, or a topic; one receiver each. */
+  /** Registers the one receiver of an address, which names a host, a group or a topic. */
   attach(address: string, receive: Receive): void;
   detach(address: string): void;
-  /** The receiver has room again. */
+  /** Resumes delivery after the receiver at this address has freed space in its inbox. */
   resume(address: string): void;
 }
 
-/** Who hears what is said to many. A member is an attached address; its messages come to its one receiver. */
+/** Subscriptions to addresses with many receivers. A member is an attached address, and its receiver gets the messages. */
 export interface Membership {
-  /** `to` is a group (all members hear it), a topic or one bucket of it, or a pool (one member takes it). Twice is once. */
+  /**
+   * Subscribes `address` to a group (every member gets each message), a topic or one bucket of a topic, or a pool (one member
+   * gets each message). Joining again has no effect.
+   */
   join(address: string, to: string): void;
   leave(address: string, from: string): void;
 }

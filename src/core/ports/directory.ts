@@ -1,23 +1,29 @@
-/** Where agents are. An agent's name never says it, because agents move. */
+/** The port that maps each agent to its current host. Agents can move, so an agent's name does not identify its host. */
 import type { RegisterError } from './register.ts';
 
 export interface Placement {
   readonly agent: string;
   readonly host: string;
-  /** Grows with every move of any agent: a host that holds an older one for this agent has lost it. */
+  /** Increases with every move of any agent. A host whose epoch for this agent is older no longer owns the agent. */
   readonly epoch: number;
 }
 
 export type Placed =
   | { readonly ok: true; readonly epoch: number }
-  /** It was moved meanwhile. */
+  /** The agent was moved concurrently, so nothing was changed. */
   | { readonly ok: false; readonly current: Placement | null };
 
 export interface Directory {
   find(agent: string, done: (error: RegisterError | null, placement: Placement | null) => void): void;
-  /** Tells once where the agent is under a later epoch than `since`: soon, or when it is there. Ends with the function that it answers. */
+  /**
+   * Calls `onPlaced` once, as soon as the agent is on a host with an epoch later than `since`. Returns a function that cancels
+   * the wait.
+   */
   follow(agent: string, since: number, onPlaced: (placement: Placement & { readonly host: string }) => void): () => void;
-  /** Moves an agent that is at `epoch` (0: nowhere) to a host, or nowhere. */
+  /**
+   * Moves an agent to `host` if its epoch is still `epoch` (compare-and-swap). Epoch 0 means that the agent has no host yet, and
+   * a null `host` removes it from its host.
+   */
   place(
     agent: string,
     epoch: number,

@@ -1,32 +1,34 @@
 /**
- * The question before everything risky: may this be done, and under which policy? The answer is synchronous and complete, so
- * that nobody acts while it is being thought over. Whoever asks takes an answer that never came, or threw, for `deny`.
+ * The policy gate port, which decides whether a risky message or an activity may proceed. Decisions are synchronous, so nothing
+ * can run while one is pending. Callers treat a missing decision or an exception as `deny`.
  */
 import type { Millis } from '../kernel/index.ts';
 
-/** What somebody is about to do. */
+/** A message or an activity that is submitted for a policy decision. */
 export interface Action {
-  /** message: under a contract of risk `gated`, on its way out or in; effect: an activity about to start. */
+  /**
+   * `message`: an incoming or outgoing message whose contract has the risk `gated`. `effect`: an activity that is about to start.
+   */
   readonly kind: 'message' | 'effect';
-  /** The same for the same deed, however often it is asked about. */
+  /** Identifies the action. It stays the same if the action is submitted again. */
   readonly id: string;
   /** The contract's type, or the activity's name. */
   readonly name: string;
-  /** Who: the source of the message, or the room as `host:<realm>/<host>/<room>`. */
+  /** The initiator: the source of the message, or the actor as `host:<realm>/<host>/<actor>`. */
   readonly principal: string;
-  /** On what: the audience of the message, or the activity's key. */
+  /** The target: the audience of the message, or the activity's key. */
   readonly resource: string;
   readonly input: unknown;
   /** The subject of a message. */
   readonly subject?: string;
-  /** As `approvalText` writes them. */
+  /** The approvals that the action carries, in the format of `approvalText`. */
   readonly approvals: readonly string[];
   readonly at: Millis;
-  /** It failed or was cut short before, and is to be done again. */
+  /** True if an earlier attempt failed or was interrupted. */
   readonly retried: boolean;
 }
 
-/** One field of the input made smaller. Amounts as decimal text. */
+/** One field of the input that the gate reduced to fit a limit. Amounts are decimal strings. */
 export interface Trimmed {
   readonly field: string;
   readonly before: string;
@@ -35,7 +37,10 @@ export interface Trimmed {
   readonly limit: string;
 }
 
-/** `reason` is a code for programs: `no-rule`, `over-limit`; `policy` is the hash of the policy it was made under. */
+/**
+ * The gate's verdict on an action. `reason` is a machine-readable code such as `no-rule` or `over-limit`, and `policy` is the
+ * hash of the policy that was applied.
+ */
 export type Decision =
   | { readonly verdict: 'allow'; readonly id: string; readonly policy: string; readonly reason: string }
   | {
@@ -43,10 +48,10 @@ export type Decision =
       readonly id: string;
       readonly policy: string;
       readonly reason: string;
-      /** Names of the policies that forbid it, for people. */
+      /** Names of the policies that forbid the action, for display. */
       readonly policies?: readonly string[];
     }
-  /** Allowed once an operator approves it. Where nothing can wait, this denies. */
+  /** The action is allowed once an operator approves it. A caller that cannot wait for approval treats this as `deny`. */
   | {
       readonly verdict: 'ask';
       readonly id: string;
@@ -57,29 +62,32 @@ export type Decision =
       /** Why approval is required, for the approver. */
       readonly why: string;
     }
-  /** Allowed with this input instead of the one asked for: less of it, never something else. */
+  /**
+   * The action is allowed with `input` in place of the requested input. The gate only reduces amounts and changes nothing else.
+   */
   | {
       readonly verdict: 'trim';
       readonly id: string;
       readonly policy: string;
       readonly reason: string;
       readonly input: unknown;
-      /** What was made smaller and why, for the ledger. */
+      /** Which fields were reduced and by which limit, for the ledger. */
       readonly trims?: readonly Trimmed[];
     };
 
 export interface Gate {
-  /** Hash of the policy in force. Without white space and `@`. */
+  /** Hash of the active policy. It contains no whitespace and no `@`. */
   readonly policy: string;
-  /** Never starts anything; may throw, which denies. */
+  /** Has no side effects. If it throws, the action is denied. */
   decide(action: Action): Decision;
 }
 
-/** An approval as a message carries it. */
+/** Formats an approval as messages carry it: `<decision id>@<policy hash>`. */
 export function approvalText(decision: Pick<Decision, 'id' | 'policy'>): string {
   return `${decision.id}@${decision.policy}`;
 }
 
+/** Parses the output of `approvalText`. Returns null if the text is malformed. */
 export function readApproval(text: string): { readonly id: string; readonly policy: string } | null {
   const at = text.lastIndexOf('@');
   return at < 1 || at === text.length - 1 ? null : { id: text.slice(0, at), policy: text.slice(at + 1) };

@@ -1,6 +1,7 @@
 /**
- * The halt record and the permission to go on. The record only grows; one lease for each host says until when it may start
- * effects, so that a host which hears nothing stops by itself. Who may halt and who may resume is not decided here.
+ * The port for halts, the orders that stop a scope until it is resumed. Halts and resumptions form an append-only log. Each host
+ * also has a permission lease, the time until which it may start effects, so a host that loses contact with the log stops by
+ * itself. `core/governance` decides which operators may halt and resume.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { HaltLevel, PermissionLease } from '../protocol/index.ts';
@@ -8,15 +9,19 @@ import type { HaltLevel, PermissionLease } from '../protocol/index.ts';
 export type HaltState = 'RUNNING' | HaltLevel;
 
 export interface HaltRecord {
-  /** `global`, `host/<host>`, `room/<room>`, or what an activity names: `agent/a17`, `venue/x`. */
+  /**
+   * What the record applies to: `global`, `host/<host>`, `room/<actor>`, or an activity's scope such as `agent/a17` or `venue/x`.
+   */
   readonly scope: string;
-  /** Counts over all scopes, from 1. Names a halt: two of one scope and epoch are one, the more severe of them. */
+  /**
+   * A sequence number across all scopes, from 1. Two halts with the same scope and epoch count as one, at the more severe level.
+   */
   readonly epoch: number;
-  /** RUNNING ends the halt that `ends` names; every other state is a halt, which holds until it is ended. */
+  /** `RUNNING` ends the halt named by `ends`. Any other state is a halt, which stays in force until it is ended. */
   readonly state: HaltState;
-  /** With RUNNING: the epoch of the one halt of this scope that is over. KILLED is never over. */
+  /** For `RUNNING`, the epoch of the halt in this scope that it ends. A `KILLED` halt cannot be ended. */
   readonly ends?: number;
-  /** If the halt, or the one that ends, is a cluster's: its epoch there, by which operators know it. */
+  /** For a cluster-wide halt or its resumption, the halt's epoch in the cluster, which is the number that operators see. */
   readonly clusterEpoch?: number;
   readonly by: string;
   readonly reason: string;
@@ -25,10 +30,13 @@ export interface HaltRecord {
 
 export type { PermissionLease };
 
-/** What a host saw that may call for a halt by itself. Which does, and how far, is governance's to say. */
+/**
+ * An event that a host observed and that may trigger an automatic halt. `core/governance` decides whether to halt, and at which
+ * level.
+ */
 export type Observed =
   | {
-      /** By message: somebody who may asked for it. */
+      /** An authorized sender requested a halt by message. */
       readonly kind: 'asked';
       readonly level: 'REDUCING' | 'HALTED' | 'KILLED';
       readonly scope: string;
@@ -36,33 +44,33 @@ export type Observed =
       readonly reason: string;
     }
   | {
-      /** A person's credential was used. */
+      /** An operator's credential was used. */
       readonly kind: 'command';
       readonly by: string;
-      /** Contract of the message, or the kind of an order in the halt record. */
+      /** The contract of the message, or the kind of order in the halt log. */
       readonly name: string;
-      /** The machine it was used on, and the one it was first used on; null = not known. */
+      /** `from` is the machine where the credential was used, and `home` is the one where it was first used. Null if unknown. */
       readonly from: string | null;
       readonly home: string | null;
     }
   | {
       readonly kind: 'breach';
-      /** `bad-signature`, `gate-bypass`, `unknown-position`, or a word of whoever reports it. */
+      /** The kind of violation: `bad-signature`, `gate-bypass`, `unknown-position`, or a code that the reporter chooses. */
       readonly breach: string;
-      /** What has to stop; null = whatever the host that saw it does. */
+      /** The scope to halt, or null for the host that observed the violation. */
       readonly scope: string | null;
-      /** Who reports it: confirmations count only from different ones. */
+      /** The reporter. Only reports from different sources count as confirmations. */
       readonly source: string;
       readonly detail: string;
     };
 
 export interface Halt {
-  /** All there is, once. Until it has answered, nothing is permitted. */
+  /** Reads the whole halt log once. The host starts no effect until `done` has been called. */
   read(done: (error: Error | null, records: readonly HaltRecord[]) => void): void;
-  /** `done` is called once, when it is durable; who listens hears of it no later. */
+  /** Calls `done` once, when the record is durable. `onRecord` listeners have been notified by then. */
   append(record: HaltRecord, done: (error: Error | null) => void): void;
-  /** Hears of every record that became durable after `read` answered, from whomever; a record may come twice. */
+  /** Subscribes to the records of any writer that become durable after `read` has completed. A record may be delivered twice. */
   onRecord(listener: (record: HaltRecord) => void): void;
-  /** The last one heard, expired or not; null = none was ever heard. */
+  /** Returns the latest permission lease, even if it has expired, or null if none was ever received. */
   lease(): PermissionLease | null;
 }

@@ -12,7 +12,7 @@ export type HistoryDone<T> = (error: StoreError | null, value: T | null) => void
 export interface PlacedInput extends JournalInput {
   readonly incarnation: number;
   readonly commit: number;
-  /** Of a local input, which has no id: its position among the inputs of the commit. */
+  /** For a local input (an activity's report to its actor), which has no id: its position among the inputs of the commit. */
   readonly place?: number;
 }
 
@@ -51,17 +51,18 @@ export interface PrunePlan {
 
 export interface History {
   /**
-   * Finds inputs by their causation, the ids in their activity, timer or `handlerRequests` keys, and their message's id, correlation, causation or
-   * idempotency key; and entries by their causation and the ids in their body. The cost depends on the result, not on the history.
+   * Finds the inputs and ledger entries that mention any of `keys`. An input matches by its causation, by the ids in its
+   * activity, timer or `handlerRequests` keys, or by its message's id, correlation, causation or idempotency key. An entry
+   * matches by its causation or by the ids in its body. The cost depends on the size of the result, not of the history.
    */
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void;
-  /** Commits in order. They include all that have an input from `from` to `to`, and may include others. */
+  /** Returns commits in order, including every commit with an input between `from` and `to`. Others may be included too. */
   commits(range: { readonly from: Millis; readonly to: Millis }, cursor: string | null, done: HistoryDone<CommitsPage>): void;
   /** Checks these entries against the newest signed checkpoint. Returns one sentence for each problem. */
   check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void;
   /** The time before which history was pruned, or 0. */
   prunedBefore(done: HistoryDone<Millis>): void;
-  /** Changes nothing. */
+  /** Computes what pruning the history before this time would remove, without changing anything. */
   planPrune(before: Millis, done: HistoryDone<PrunePlan>): void;
 }
 

@@ -1,4 +1,7 @@
-/** Interfaces to the world. Results come by callback; a port appears with its first user, its suite in test/conformance. */
+/**
+ * Ports: the interfaces through which the deterministic core reaches storage, time, the network and other hosts. Results are
+ * delivered by callback. `runtime/` has the implementations, and `test/conformance` has the suites that they must pass.
+ */
 export {
   type Activity,
   type ActivityKind,

@@ -1,30 +1,36 @@
 /**
- * The second of the three logs: what a host's rooms were given, so that a run can be replayed and forked. Inputs go into the
- * transaction of what they caused: what was journaled happened, and what was lost in a crash is in neither log.
+ * The port for the journal, which records the inputs of a host's actors so that they can be replayed or forked. An input is
+ * committed in the same transaction as its effects, so a crash keeps both or neither.
  */
 import type { Id, Millis } from '../kernel/index.ts';
 import type { ColdRoomInput } from './cold-records.ts';
 import type { LocalInput } from './local-input.ts';
 import type { RecordWrite, StoredWrite } from './store.ts';
 
-/** full: kept as long as the ledger; window: the newest only; none: counted, so that a replay knows what it lacks. */
+/**
+ * How long a journaled input is retained. `full`: as long as the ledger. `window`: only while it is among the most recent.
+ * `none`: it is only counted, so that a replay can report the gap.
+ */
 export type JournalClass = 'full' | 'window' | 'none';
 
 export interface JournalInput {
   readonly room: string;
-  /** `load`: the room was rebuilt from the records of the opening. */
+  /** `load` means that the actor was rebuilt from the records that the store returned when it was opened. */
   readonly input: ColdRoomInput | LocalInput | { readonly kind: 'load' };
   /** Host time at which it was handled. */
   readonly at: Millis;
   readonly causation: Id | null;
-  /** Ids that were drawn while it was handled, in order. */
+  /** The ids that were generated while it was handled, in order. */
   readonly ids: readonly Id[];
 }
 
 export interface Journal {
-  /** After the room has handled it, before the commit that holds its effects. What is not committed by the next `open` is dropped. */
+  /**
+   * Call after the actor has handled the input and before its effects are committed. The next `open` of the store drops
+   * uncommitted inputs.
+   */
   record(input: JournalInput, keep: JournalClass): void;
-  /** SHA-256 in hexadecimal, where the runtime has a faster one than the kernel: each outcome of an activity is hashed. */
+  /** Hexadecimal SHA-256, if the runtime has a faster implementation than the kernel. Used to hash every activity outcome. */
   digest?(text: string): string;
 }
 
@@ -35,12 +41,12 @@ export interface JournaledCommit {
   readonly writes: readonly RecordWrite[];
 }
 
-/** A host from one opening to its end. */
+/** The journal of one incarnation of a host, from opening its store until it stopped. */
 export interface JournaledLife {
   readonly incarnation: number;
-  /** What it was opened with; null where the journal does not tell. */
+  /** The records that the host loaded at startup, or null if the journal does not have them. */
   readonly records: readonly StoredWrite[] | null;
   readonly commits: readonly JournaledCommit[];
-  /** What is missing, in words for a person; empty where everything is there. */
+  /** Readable descriptions of what is missing from the journal. Empty if it is complete. */
   readonly gaps: readonly string[];
 }

@@ -1,30 +1,39 @@
+/** The port for signing keys: signing, verification and key rotation. */
 import type { Millis } from '../kernel/index.ts';
 import type { Refusal, Rotation, Signer, SigningContext } from '../protocol/index.ts';
 
 /**
- * The keys of one host and its agents. Secrets never leave it: a signer signs and shows nothing. Synchronous, because signing is
- * arithmetic; where a key lives in another process, that runtime needs another port.
+ * The keys of one host and its agents. It hands out signers, never secret keys. The methods are synchronous because the keys are
+ * in this process; keys in another process would need a different port.
  */
 export interface Keys {
   /** `host:<realm>/<id>` */
   readonly host: string;
-  /** The current key of the host, or of one of its agents, at that time. Throws `InvariantError` for anybody else's name. */
+  /**
+   * Returns a signer with the key that the host, or one of its agents, uses at `now`. Throws `InvariantError` for any other name.
+   */
   signer(member: string, now: Millis): Signer;
-  /** Whether the time has come to announce a successor. */
+  /** Whether the member's key is old enough that its successor should be announced. */
   rotationDue(member: string, now: Millis): boolean;
-  /** A record for the membership log; the successor signs once the log had it for `KEY_ANNOUNCED`. Changes nothing by itself. */
+  /**
+   * Creates the membership log record that announces a successor key, without changing any state. The new key starts signing once
+   * the record has been in the log for `KEY_ANNOUNCED`.
+   */
   rotate(member: string, now: Millis): Rotation;
-  /** Whether a signature is to be believed at that time, by the membership log as far as it was read; null: it is. */
+  /** Verifies a signature as of `at`, against the part of the membership log that has been read. Returns null if it is valid. */
   verify(id: Uint8Array, context: SigningContext, bytes: Uint8Array, signature: Uint8Array, at: Millis): Refusal | null;
-  /** Overwrites the secrets; signing throws from then on. */
+  /** Overwrites the secret keys in memory. Signing throws afterwards. */
   close(): void;
 }
 
-/** `exposed`: others can read the seed. `damaged`: it is not what was written. `unavailable`: the disk does not give or take it. */
+/**
+ * The key seed cannot be used. `exposed`: other users can read it. `damaged`: it is corrupt. `unavailable`: it cannot be read or
+ * written.
+ */
 export class KeysError extends Error {
   override readonly name: string = 'KeysError';
   readonly code: 'exposed' | 'damaged' | 'unavailable';
-  /** None of them passes by itself. */
+  /** None of these conditions is transient. */
   readonly retryable: boolean = false;
 
   constructor(code: KeysError['code'], message: string, cause?: unknown) {

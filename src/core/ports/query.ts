@@ -1,43 +1,47 @@
-/**
- * Finds committed records by words and fields. What it does not know it never guesses: an answer holds only what was committed,
- * and says up to which commit it looked.
- */
+/** The port for searching an actor's records by text and by field values. Results contain only committed records. */
 import type { Json } from '../kernel/index.ts';
 
 export interface QueryFilter {
-  /** Way into the value, `author/name`; a number is an index of an array. */
+  /** A path into the record's value, such as `author/name`. A numeric segment is an array index. */
   readonly field: string;
   readonly is: 'equal' | 'at-least' | 'at-most';
-  /** Numbers are compared as numbers, texts by code points; values of another kind never match. */
+  /** Numbers are compared numerically and strings by code point. A field of a different type never matches. */
   readonly value: string | number | boolean | null;
 }
 
 export interface QueryRequest {
   readonly room: string;
   readonly table: string;
-  /** Every word (letters and digits, case aside) stands in some text of the value; an asterisk at its end: begins a word. */
+  /**
+   * Search terms. Each word (letters and digits, case-insensitive) must occur in some string of the value. A trailing `*` matches
+   * any word with that prefix.
+   */
   readonly text?: string;
   /**
-   * best: one of the words is enough; what holds more and rarer ones comes first, words that stand everywhere weigh nothing.
-   * Without words the newest. There is no cursor. Default: by key.
+   * `key` (the default) sorts by key. `best` ranks by relevance and returns no cursor: one matching word is enough, more and
+   * rarer matches rank higher, and words that occur in every record do not count. Without search terms, `best` returns the newest
+   * records.
    */
   readonly order?: 'key' | 'best';
-  /** @deprecated Every record has the place `''`. */
+  /** @deprecated Records are no longer partitioned by place, so only `''` matches. */
   readonly places?: readonly string[];
-  /** @deprecated No record has a mark. */
+  /** @deprecated Records no longer have marks. */
   readonly marks?: readonly string[];
-  /** All of them hold; at most 16. */
+  /** Conditions that must all be met. At most 16. */
   readonly filters?: readonly QueryFilter[];
-  /** 1..1000. */
+  /** The page size, from 1 to 1,000. */
   readonly limit: number;
-  /** Where an earlier answer ended. */
+  /** The `cursor` of the previous page. */
   readonly cursor?: string;
 }
 
 export interface QueryAnswer {
-  /** In the order of their keys (bytes of UTF-8), unless the best were asked for. */
+  /** Sorted by key in UTF-8 byte order, unless `order` was `best`. */
   readonly records: readonly { readonly key: string; readonly version: number; readonly value: Json }[];
-  /** null: there is no more. Records that change meanwhile are found as they then are, or not; no other is missed or told twice. */
+  /**
+   * Null on the last page. A record that changes between pages may appear in its new form or not at all. Every other match
+   * appears exactly once.
+   */
   readonly cursor: string | null;
 }
 

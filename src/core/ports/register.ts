@@ -1,6 +1,6 @@
 /**
- * A few small values that several hosts agree on: who leads, who holds a lease, what is halted. Linearizable: every answer fits
- * one order of all swaps and reads that agrees with real time. Results come by callback, never before the call has returned.
+ * The port for the coordination store, a key-value store for small values that hosts must agree on, such as the leader, leases
+ * and halts. Reads and compare-and-swap writes are linearizable. Callbacks never run before the call has returned.
  */
 
 import { assert } from '../kernel/index.ts';
@@ -8,7 +8,10 @@ import { assert } from '../kernel/index.ts';
 export interface Registered {
   readonly key: string;
   readonly value: string;
-  /** Of the last change, growing over all keys and for ever: whoever wrote it may use it as fencing token. */
+  /**
+   * The revision of the key's last change. Revisions increase across all keys and are never reused, so they can serve as fencing
+   * tokens.
+   */
   readonly revision: number;
 }
 
@@ -21,10 +24,12 @@ export interface RegisterChange {
 
 export type Swapped =
   | { readonly ok: true; readonly revision: number }
-  /** Somebody else was first; nothing was changed. */
+  /** The key was not at the expected revision, so nothing was changed. */
   | { readonly ok: false; readonly current: Registered | null };
 
-/** After an error it is not known whether a swap took place: read the key before doing anything that depends on it. */
+/**
+ * A failure of the coordination store. A failed swap may still have taken effect, so read the key before relying on its value.
+ */
 export class RegisterError extends Error {
   override readonly name = 'RegisterError';
   readonly code: 'unavailable' | 'full' | 'failed';
@@ -36,9 +41,9 @@ export class RegisterError extends Error {
 }
 
 const KEY_CHARS_MAX = 256;
-const VALUE_CHARS_MAX = 64 * 1024; // a lease, a halt, a placement; what is larger is a record or a blob
+const VALUE_CHARS_MAX = 64 * 1024; // enough for a lease, a halt or a placement; larger values belong in a record or a blob
 
-/** A caller's mistake, not a state of the register. */
+/** Asserts that a key and its value are within the size limits. Exceeding them is a bug in the caller, not a store error. */
 export function assertFits(key: string, value: string | null): void {
   assert(
     key.length >= 1 && key.length <= KEY_CHARS_MAX,
@@ -53,7 +58,10 @@ export function assertFits(key: string, value: string | null): void {
 
 export interface Register {
   read(key: string, done: (error: RegisterError | null, entry: Registered | null) => void): void;
-  /** Writes (null: deletes) if the key is at revision `expected`; 0: if it has no value. */
+  /**
+   * Compare-and-swap: writes `value` if the key is at revision `expected`. A null value deletes the key, and `expected` 0
+   * requires it to be absent.
+   */
   swap(
     key: string,
     expected: number,
@@ -61,8 +69,8 @@ export interface Register {
     done: (error: RegisterError | null, swapped: Swapped | null) => void,
   ): void;
   /**
-   * Tells what is under the prefix and then what changes there, each key in order of revision. Of several changes in a row only
-   * the last is sure to be told. Ends with the function that it answers.
+   * Reports the current entries under `prefix` and then their changes, in revision order for each key. Rapid changes may be
+   * coalesced into the last one. Returns a function that stops watching.
    */
   watch(prefix: string, onChange: (change: RegisterChange) => void): () => void;
 }

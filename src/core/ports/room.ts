@@ -1,6 +1,7 @@
 /**
- * A room: a deterministic state machine that owns one capability. It is handed inputs one at a time and answers with effects
- * as data; it never waits, never looks at a clock and never touches the world. Durable state is exactly what it `put`s.
+ * The interface between an actor and its host. An actor is a deterministic state machine that owns one capability. It receives
+ * inputs one at a time and describes its effects as data, without waiting, reading a clock or doing I/O. Its durable state is
+ * exactly the records that it stores with `put`.
  */
 import type { ErrorInfo, Id, Json, Millis, Priority, Random } from '../kernel/index.ts';
 import type { Contract, Envelope, LedgerKind, Refusal, Routing } from '../protocol/index.ts';
@@ -118,6 +119,7 @@ export interface AuditEntry {
   readonly body: Json;
 }
 
+/** One failed attempt to process a message: why it failed, and when. */
 export interface Tried extends Refusal {
   readonly at: Millis;
 }

@@ -1,17 +1,17 @@
 /**
- * Where a host keeps what must survive: records and ledger entries, one transaction per commit.
- * Results come by callback in commit order; nothing here returns a promise, so that rooms behave the same everywhere.
+ * The port for a host's durable storage. Each commit writes records and ledger entries in one transaction. Results are delivered
+ * by callback in commit order. Promises are avoided so that actors behave identically in every runtime, including simulation.
  */
 import { SkeinError } from '../kernel/errors.ts';
 import type { Id, Millis } from '../kernel/index.ts';
 import type { LedgerKind } from '../protocol/index.ts';
 import type { RecordQuery } from './cold-records.ts';
 
-/** The worst event after which every acknowledged commit is still there. */
+/** A store's durability level: the worst failure that every acknowledged commit survives. */
 export type Survives = 'nothing' | 'process-kill' | 'os-crash' | 'node-loss';
 
 export interface RecordWrite {
-  /** Name of the room, or `host` for the host's own records. */
+  /** The actor's name, or `host` for the host's own records. */
   readonly room: string;
   readonly table: string;
   readonly key: string;
@@ -29,7 +29,7 @@ export interface LedgerDraft {
   readonly id: Id;
   readonly causation: Id | null;
   readonly time: Millis;
-  /** Written and hashed as its UTF-8. */
+  /** Stored and hashed as UTF-8. */
   readonly body: string;
 }
 
@@ -48,9 +48,9 @@ export type StoreQuery = RecordQuery & { readonly room: string };
 export type RecordsRead = (error: StoreError | null, answers: readonly (readonly StoredWrite[])[]) => void;
 
 export interface Opened {
-  /** Never handed out before for this host: raised durably by `open`. */
+  /** A number that this host has never had before. `open` increments it durably. */
   readonly incarnation: number;
-  /** Sorted by room, table, key (code units). */
+  /** Sorted by actor, table and key, comparing UTF-16 code units. */
   readonly records: readonly StoredWrite[];
 }
 
@@ -75,8 +75,10 @@ export class NewerStoreError extends StoreError {
   }
 }
 
-/** One host's partition. A failed commit fails every later one until the store is opened again. It may be opened while it is open: a
- *  host that drops its memory starts over with what was committed. */
+/**
+ * One host's partition of the storage. After a commit fails, all later commits fail until the store is reopened. Calling `open`
+ * on an open store is allowed: a host uses it to discard its in-memory state and reload what was committed.
+ */
 export interface Store {
   readonly survives: Survives;
   /** The records of the `cold` tables are left out, and their number does not affect the cost of opening. */
@@ -95,7 +97,7 @@ export interface LedgerEntry {
   readonly index: number;
   readonly header: Uint8Array;
   readonly bodyHash: Uint8Array;
-  /** null when the body was erased. */
+  /** Null if the body was erased. */
   readonly body: Uint8Array | null;
   readonly leaf: Uint8Array;
   /** The inner nodes of the Merkle log that this entry completes, from level 1 up, 32 bytes each. */

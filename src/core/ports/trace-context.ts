@@ -1,7 +1,7 @@
 /** W3C Trace Context (https://www.w3.org/TR/trace-context/), as messages carry it. */
 
 const TRACEPARENT = /^(?!ff)([\da-f]{2})-((?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2})(-.*)?$/;
-const TRACESTATE_CHARS_MAX = 512; // what the standard requires to be passed on
+const TRACESTATE_CHARS_MAX = 512; // the minimum length that the standard requires to be propagated
 
 /** The position of a message in a distributed trace. */
 export interface TraceContext {
@@ -13,7 +13,10 @@ export interface TraceContext {
 
 export const NO_TRACE: TraceContext = Object.freeze({});
 
-/** Leaves out what is invalid, and whole entries from the end of a long `tracestate`, as the standard prescribes. */
+/**
+ * Parses the `traceparent` and `tracestate` headers. As the standard prescribes, invalid values are dropped, and an overlong
+ * `tracestate` loses whole entries from its end.
+ */
 export function parseTrace(header: string | undefined, state = ''): TraceContext {
   if (header === undefined || header === '') return NO_TRACE;
   const [, version, fields, more] = TRACEPARENT.exec(header.trim()) ?? [];
@@ -24,7 +27,7 @@ export function parseTrace(header: string | undefined, state = ''): TraceContext
   return /^[\t -~]+$/.test(tracestate) ? { traceparent, tracestate } : { traceparent };
 }
 
-/** Only the trace context of a message. */
+/** Returns only the trace context fields of a message. */
 export function traceOf({ traceparent, tracestate }: TraceContext): TraceContext {
   return traceparent === undefined ? NO_TRACE : tracestate === undefined ? { traceparent } : { traceparent, tracestate };
 }
@@ -44,7 +47,10 @@ export function traceIds(traceparent: string | undefined): { readonly trace_id?:
   return traceparent === undefined ? {} : { trace_id: traceparent.slice(3, 35), span_id: traceparent.slice(36, 52) };
 }
 
-/** `traceIds` if the trace is sampled. The ledger does not keep ids that no backend knows. */
+/**
+ * Returns `traceIds` if the trace is sampled, and otherwise nothing, so that the ledger stores no ids that a tracing backend
+ * never saw.
+ */
 export function sampledIds({ traceparent }: TraceContext): ReturnType<typeof traceIds> {
   return traceparent !== undefined && Number.parseInt(traceparent.slice(53), 16) % 2 === 1 ? traceIds(traceparent) : {};
 }
