@@ -1,6 +1,7 @@
 /**
- * Every contract of Skein with its number on the wire. A number is given once and never again to another contract, also after
- * its contract is gone; the gaps leave room for each domain. A fleet's own contracts are counted by its registry from 4,096.
+ * The catalogue of Skein's built-in contracts (message types) and the numbers that identify them on the wire. A number is never
+ * reassigned, even after its contract is removed. The gaps leave space for each domain. User-defined contracts are numbered by
+ * their registry from 4,096.
  */
 import { type Contract, ContractRegistry } from '../protocol/index.ts';
 import * as fleet from './fleet.ts';
@@ -28,7 +29,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [12, host.DropDead],
   [13, host.RestartDead],
 
-  // 20 is the link between sockets: runtime/embedded/socket-trust.ts
+  // 20 is reserved for the socket link in runtime/embedded/socket-trust.ts.
   [21, work.HoldIntent],
   [22, host.Breach],
 
@@ -180,7 +181,9 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [571, memory.AdmittedEvent],
 ];
 
-/** Hashes of released editions whose contracts have gained only optional fields and values since. A policy may still name them. */
+/**
+ * Hashes of released contract versions that have since gained only optional fields and values. Policies may still refer to them.
+ */
 export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
   'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0
   'f3dae6f31d00487e7302f5fc4120e446ca14a19b4b4391237c458dfc3bc0891b', // fleet.state.shard.v1, minor 0
@@ -196,7 +199,7 @@ export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
   '9112ba647e1d965dca4e324173cafc7e8a9f9f4a9b661dfc4bc71714b25192dc', // memory.event.context.v1, minor 0
 ]);
 
-/** A registry with the whole catalogue; a fleet adds its own. */
+/** Creates a registry with all built-in contracts, to which a fleet adds its own. */
 export function catalogue(): ContractRegistry {
   const registry = new ContractRegistry();
   for (const [number, contract] of CATALOGUE) registry.add(contract, number);

@@ -1,6 +1,10 @@
 /**
- * What shards say to each other: offer, need, request, state delta, hand-off, with the field names of the shard system; and around
- * these five what keeps them going: who is there and what he holds, how a piece of work ended, what a program asks of its own shard.
+ * The message contracts and stored records of shards, the long-lived processes that negotiate work with each other. Their types
+ * keep the prefix `fleet.` for compatibility.
+ *
+ * Five messages form the protocol: a shard broadcasts a *need*, others reply with an *offer*, it sends one of them a *request*, a
+ * *handoff* passes work on, and a *delta* replicates the state of a shared entity. The rest are heartbeats, outcomes, and
+ * commands from an application to its own shard.
  */
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
@@ -8,17 +12,17 @@ import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Document, Key, Ratio, recordOf, Span, Time, Who, Word } from './words.ts';
 
 export const FLEET_ROOM = 'fleet';
-/** What a program's handler does. Payload: `WorkCall`. */
+/** The activity that runs an application's handler for a request. Its payload is a `WorkCall`. */
 export const WORK_ACTIVITY = 'fleet.work';
-/** Starts another shard, with handlers of this program. Payload: `StartCall`. */
+/** The activity that starts another shard with this application's handlers. Its payload is a `StartCall`. */
 export const START_ACTIVITY = 'fleet.start';
-/** Pieces of work that one shard holds at a time: its heartbeat renews the lease of each. */
+/** The most requests that a shard can hold at once. Each heartbeat lists them all to renew their leases. */
 export const HELD_MAX = 64;
 
-/** Capabilities that one shard announces. */
+/** The most capabilities that a shard can announce. */
 export const CAPABILITIES_MAX = 32;
 
-/** Such as `self_healing` or `capacity_planner`. */
+/** The syntax of a capability name, such as `self_healing` or `capacity_planner`. */
 export const CAPABILITY = /^[a-z][a-z0-9_]{0,63}$/;
 export const Capability = Type.String({ pattern: CAPABILITY.source });
 
@@ -30,22 +34,22 @@ export type Mode = 'active' | Pause;
 export type Urgency = 'low' | 'medium' | 'high' | 'critical';
 const Urgency = Type.Unsafe<Urgency>(Type.Enum(['low', 'medium', 'high', 'critical']));
 
-/** `{ domain: 'application' }`, `{ region: 'eu-west' }`. */
+/** The area that a shard is responsible for, such as `{ domain: 'application' }` or `{ region: 'eu-west' }`. */
 const Scope = recordOf<string>(Type.String({ minLength: 1, maxLength: 128 }));
 export type Scope = Static<typeof Scope>;
 
-/** Values of a program, as the JSON text that it gave: unlike a signed field it may hold fractions. */
+/** The size limit of an application value. Values travel as JSON text because signed fields cannot contain fractional numbers. */
 export const VALUE_CHARS_MAX = 65_536;
 const Value = Type.String({ maxLength: VALUE_CHARS_MAX });
 
-/** The shard that speaks, as the envelope's source or as its path: see `NAMES_SENDER`. */
+/** The sending shard, given as the envelope's source or the path of that address. See `NAMES_SENDER`. */
 const sender = Who;
 
 /** Where a request comes from. */
 const provenance = {
   /** Links the request to the work that caused it. */
   correlation: Type.Optional(Key),
-  /** The agent or person for whom the requester asks, as the requester states it. */
+  /** The agent or person on whose behalf the request is made, as claimed by the requester. */
   caller: Type.Optional(Who),
   /** Retired shards that handed the request over. Each of them must pass the receiver's access check too. */
   via: Type.Optional(Type.Array(Who)),
@@ -57,7 +61,7 @@ const Offer = Type.Object(
     capability: Capability,
     /** 0 = idle, 1 = full. */
     load_factor: Ratio,
-    /** The need it answers; without it everybody is told. */
+    /** The need that this offer answers. Absent in an offer that is broadcast to all shards. */
     need_id: Type.Optional(Key),
   },
   closed,
@@ -68,7 +72,7 @@ const Need = Type.Object(
     need_id: Key,
     need_type: Capability,
     urgency: Urgency,
-    /** Offers that come later count only while nobody has the work. */
+    /** How long offers are collected. Later offers are considered only while the work is unassigned. */
     answer_within_ms: Type.Optional(Span),
   },
   closed,
@@ -78,15 +82,15 @@ const Request = Type.Object(
     sender,
     recipient: Who,
     request_id: Key,
-    /** What the shard has to be able to do; the one that is asked refuses what it cannot. */
+    /** The required capability. A recipient that lacks it rejects the request. */
     need_type: Type.Optional(Capability),
     urgency: Type.Optional(Urgency),
-    /** What it acts on: nobody else does so at the same time. */
+    /** The entity that the work acts on. Only one request for an entity runs at a time. */
     entity_id: Type.Optional(Key),
-    /** Nobody waits for it any longer. */
+    /** The requester stops waiting after this time. */
     within_ms: Type.Optional(Span),
     work: Document,
-    /** Of the lease under which the work is given; an answer with another one is stale. */
+    /** The fencing token of this assignment. An outcome with a different token is stale. */
     fence: Count,
     ...provenance,
   },
@@ -99,9 +103,9 @@ const Delta = Type.Object(
     entity_id: Key,
     operation: Type.Enum(['create', 'update', 'delete']),
     changes: Document,
-    /** Counts up for each entity and sender: which is newer is never asked of a wall clock. */
+    /** A counter for each entity and sender. Updates are ordered by these counters, never by wall-clock time. */
     version: Count,
-    /** The last version of each other shard that it had heard: what it replaces. */
+    /** A version vector with the latest version that the sender had seen from each other shard. This update supersedes those. */
     seen: Type.Optional(recordOf<number>(Count)),
   },
   closed,
@@ -112,13 +116,13 @@ const Handoff = Type.Object(
     recipient: Type.Optional(Who),
     task_id: Key,
     task: Document,
-    /** The fence that ends with this; the receiver works under a higher one. */
+    /** The fencing token that this handoff ends. The receiver works under a higher one. */
     fence: Count,
   },
   closed,
 );
 
-/** The heartbeat of a shard. It renews the lease of everything that it names in `holds`, and of nothing else. */
+/** A shard's heartbeat. It renews the leases of exactly the requests listed in `holds`. */
 const Shard = Type.Object(
   {
     sender,
@@ -127,20 +131,23 @@ const Shard = Type.Object(
     scope: Scope,
     capabilities: Type.Array(Capability, { maxItems: CAPABILITIES_MAX }),
     status: Type.Unsafe<ShardStatus>(Type.Enum(['starting', 'active', 'overloaded', 'retiring', 'ended'])),
-    /** In thousandths of what it does at once; above 1000 work waits. */
+    /** The load in thousandths of the shard's concurrency. Above 1000, work is queued. */
     load: Count,
     holds: Type.Array(Type.Object({ id: Key, fence: Count }, closed), { maxItems: HELD_MAX }),
-    /** Of these how many for each capability. */
+    /** The number of held requests for each capability. */
     busy: recordOf<number>(Count),
-    /** The shard that it was started to help. */
+    /** The shard that this one was started to relieve. */
     origin: Type.Optional(Who),
-    /** A number over all that it said of entities and that still counts: who has another one asks for it, by `missed`. */
+    /**
+     * A checksum of the sender's entity updates that are still current. A peer that computes a different value sets `missed` to
+     * have them resent.
+     */
     words: Count,
     missed: Type.Optional(Type.Literal(true)),
     since: Time,
     /** Why it takes no work at present. Requests that no other shard can serve wait for it. */
     paused: Type.Optional(Type.Unsafe<Pause>(Type.Enum(['halted', 'standby']))),
-    /** Of the shards with one role, only the holder of its lease works. */
+    /** Among the shards with the same role, only the holder of the role's lease takes work. */
     role: Type.Optional(Key),
     /** How much later than usual its next heartbeat may come. Absent: it expects every peer to send at the usual rate. */
     quiet_ms: Type.Optional(Span),
@@ -153,9 +160,9 @@ const Outcome = Type.Object(
   {
     sender,
     request_id: Key,
-    /** That of the request; under an older one than the last it is dropped. */
+    /** The request's fencing token. An outcome with an outdated token is dropped. */
     fence: Count,
-    /** refused: nothing was begun. */
+    /** `refused` means that the work was never started. */
     status: Type.Unsafe<'done' | 'failed' | 'refused'>(Type.Enum(['done', 'failed', 'refused'])),
     result: Type.Optional(Value),
     detail: Type.Optional(Type.String({ maxLength: 4096 })),
@@ -164,7 +171,7 @@ const Outcome = Type.Object(
   },
   closed,
 );
-/** What a shard has to start: more of itself, one of its roles alone, or one for an incident. */
+/** A shard to start: a replica, a specialist for one capability, or a temporary shard for an incident. */
 const Start = Type.Object(
   {
     name: Key,
@@ -174,40 +181,42 @@ const Start = Type.Object(
   closed,
 );
 export type StartCall = Static<typeof Start> & { readonly reason: string };
-/** The meta-loop to one shard. Of two that lead the one with the lower token is not heard. */
+/**
+ * A scaling command to one shard from the leader of the scaling loop. If two shards claim to lead, the lower `token` is ignored.
+ */
 const Steer = Type.Object(
   {
     sender,
     recipient: Who,
     token: Count,
-    /** Left out: it ends itself. */
+    /** The shard to start. If absent, the recipient retires. */
     start: Type.Optional(Start),
     reason: Word,
   },
   closed,
 );
-/** To a shard from its own program: whether it holds the lease of the meta-loop under this token. */
+/** Tells a shard, from its own application, whether it holds the lease of the scaling loop under this token. */
 const Lead = Type.Object({ token: Count, leads: Type.Boolean() }, closed);
-/** What a program asks its own shard to have done by whoever can do it best. The answer names it: `{ id }`. */
+/** An application asks its own shard to assign work to the most suitable shard. The reply is the request's `{ id }`. */
 const Ask = Type.Object(
   {
     need_type: Capability,
     input: Value,
     urgency: Urgency,
     entity_id: Type.Optional(Key),
-    /** Shards of this scope come first. */
+    /** Shards with this scope are preferred. */
     scope: Type.Optional(Scope),
     within_ms: Span,
     ...provenance,
   },
   closed,
 );
-/** What a program tells all shards of a thing that they look after. */
+/** An application publishes a change to a shared entity to all shards. */
 const Share = Type.Object(
-  { entity_type: Word, entity_id: Key, /** Left out: it is gone. */ changes: Type.Optional(Document) },
+  { entity_type: Word, entity_id: Key, /** Absent to delete the entity. */ changes: Type.Optional(Document) },
   closed,
 );
-/** A program wants its shard to end: what it holds goes back, what it asked for goes to another one. */
+/** An application retires its shard, which returns the work that it holds and passes its open requests to another shard. */
 const Retire = Type.Object({ reason: Word }, closed);
 
 /** From a shard's own program: whether a halt covers it, and whether it holds its role. */
@@ -222,7 +231,7 @@ export const OfferEvent: Contract<Static<typeof Offer>> = builtInContract('fleet
 });
 export const NeedIntent: Contract<Static<typeof Need>> = builtInContract('fleet.intent.need.v1', Need, {
   idempotency: 'need_id',
-  durability: 'ephemeral', // it goes to everybody: who does not hear it offers nothing
+  durability: 'ephemeral', // a broadcast; a shard that misses it just makes no offer
   ttlMax: 600_000,
 });
 export const RequestIntent: Contract<Static<typeof Request>> = builtInContract('fleet.intent.request.v1', Request, {
@@ -263,7 +272,7 @@ export const RetireIntent: Contract<Static<typeof Retire>> = builtInContract('fl
 
 export type Steered = Static<typeof Steer>;
 export const SteerIntent: Contract<Steered> = builtInContract('fleet.intent.steer.v1', Steer, {
-  durability: 'ephemeral', // what is still right is said again
+  durability: 'ephemeral', // the leader repeats a command that is still needed
   signing: 'each',
   ttlMax: 60_000,
 });
@@ -277,12 +286,12 @@ export const CancelIntent: Contract<Cancelled> = builtInContract('fleet.intent.c
   durability: 'ephemeral', // repeated while the holder's heartbeat names the request
 });
 
-/** What `WORK_ACTIVITY` is given. */
+/** The payload of `WORK_ACTIVITY`. */
 export interface WorkCall {
   readonly capability: string;
   readonly input: string;
   readonly entity: string | null;
-  /** Grows each time the work is given to somebody. */
+  /** The fencing token, which increases each time the work is assigned. */
   readonly fence: number;
   /** The id of the request. */
   readonly request: string;
@@ -297,10 +306,10 @@ export type FailureCode = 'failed' | 'rejected' | 'denied' | 'timeout' | 'halted
 
 export type NeedEnd =
   | { readonly status: 'done'; readonly by: string; readonly result: string }
-  /** Nobody did it: why, and who was asked. */
+  /** The request failed. `detail` gives the reason and the shards that were tried. */
   | { readonly status: 'failed'; readonly detail: string; readonly code?: FailureCode };
 
-/** Table of what this shard needs or needed, for whoever waits for it. */
+/** The table of this shard's own open and finished requests, from which callers read the results. */
 export const NEED_TABLE = 'need';
 
 /** Table with one `ShardRecord`, by which commands list shards that are not running. */
@@ -310,31 +319,33 @@ export type ShardRecord = Pick<ShardView, 'name' | 'kind' | 'scope' | 'capabilit
 /** Table of the requests that this shard holds for others. */
 export const DUTY_TABLE = 'duty';
 
-/** Table with one record once the shard has ended in order. */
+/** A table that has one record once the shard has shut down cleanly. */
 export const ENDED_TABLE = 'ended';
 
-/** Table of what is known of each entity. */
+/** The table with one `EntityRecord` for each shared entity. */
 export const ENTITY_TABLE = 'entity';
+/** A value that the shard `by` wrote to a field at its `version`. `seen` is the version vector that it had then. */
 export interface Said {
   readonly by: string;
   readonly version: number;
   readonly seen: Readonly<Record<string, number>>;
   readonly value: Json;
 }
+/** A field of an entity, as a multi-value register. */
 export interface Field {
-  /** More than one: their authors had not heard each other. */
+  /** The current values. There are several after concurrent writes. */
   readonly said: readonly Said[];
-  /** Of each shard the last version that is here or that somebody had heard who is. */
+  /** The field's version vector: each shard's latest version that this replica received or that a received write had seen. */
   readonly past: Readonly<Record<string, number>>;
 }
 export interface EntityRecord {
   readonly type: string;
   readonly fields: Readonly<Record<string, Field>>;
-  /** The last version of each shard that came here. */
+  /** The latest version received from each shard. */
   readonly versions: Readonly<Record<string, number>>;
 }
 
-/** Contracts whose `sender` says who speaks: a host refuses a message of somebody else. */
+/** The contracts with a `sender` field. A host rejects such a message if its source is not that sender. */
 export const NAMES_SENDER: ReadonlySet<string> = new Set(
   [OfferEvent, NeedIntent, RequestIntent, StateDelta, HandoffIntent, ShardState, OutcomeEvent, SteerIntent].map(
     ({ type }) => type,

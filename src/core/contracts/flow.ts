@@ -1,15 +1,21 @@
-/** How the world speaks to a flow of agents. What its agents say to each other are contracts of their own. */
+/**
+ * The built-in contracts for controlling a flow (the message engine of a fleet's agents): submitting, signalling, cancelling and
+ * approving messages, and transferring them between partitions. Messages between agents use the application's own contracts.
+ */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Document, Sha256, Time, Word } from './words.ts';
 
 const Take = Type.Object({ type: Word, data: Document }, closed);
 export type Take = Static<typeof Take>;
-/** A message that its own contract would let get lost: from here on it is handled once, like all others. */
+/** Submits a message whose own contract is not durable. The wrapper makes it durable and deduplicated like any other. */
 export const TakeIntent: Contract<Take> = builtInContract('flow.intent.take.v1', Take);
 
 const Look = Type.Object({}, closed);
-/** What is open? Asked as a message, so that it comes after everything that agents had said by then. */
+/**
+ * Asks which messages are unfinished. It is a message instead of a query so that it is ordered after everything that agents have
+ * sent.
+ */
 export const LookIntent: Contract<Static<typeof Look>> = builtInContract('flow.intent.look.v1', Look, {
   durability: 'ephemeral',
   journal: 'none',
@@ -21,7 +27,10 @@ const Decide = Type.Object(
   closed,
 );
 export type Decide = Static<typeof Decide>;
-/** A person decides about the next edition of an agent, whatever the numbers say; it names the one that was looked at. */
+/**
+ * An operator promotes or rolls back an agent's canary, overriding the statistics. `edition` is the version that the operator
+ * reviewed.
+ */
 export const DecideIntent: Contract<Decide> = builtInContract('flow.intent.decide.v1', Decide);
 
 const TakeAny = Type.Object({ type: Word, data: Type.Unknown() }, closed);
@@ -44,14 +53,18 @@ export type Cancel = Static<typeof Cancel>;
 /** Cancels the message `id` and the unfinished work that it caused. */
 export const CancelIntent: Contract<Cancel> = builtInContract('flow.intent.cancel.v1', Cancel);
 
-/** The process is about to close the flow: no handler starts any more, and those that it interrupts did not crash it. */
+/**
+ * Announces that the process is closing the flow. No further handler starts, and interrupted handlers are not counted as crashes.
+ */
 export const StopIntent: Contract<Static<typeof Look>> = builtInContract('flow.intent.stop.v1', Look, {
   durability: 'ephemeral',
 });
 
 const Count = Type.Integer({ minimum: 0 });
 const Transfers = Type.Object({ from: Count, first: Count, transfers: Type.Array(Document) }, closed);
-/** What another partition of the fleet has sent. The actor deduplicates by number, so no key is kept. */
+/**
+ * Messages from another partition of the fleet. The actor deduplicates them by sequence number, so no idempotency key is stored.
+ */
 export const TransferIntent: Contract<Static<typeof Transfers>> = builtInContract('flow.intent.transfer.v1', Transfers, {
   durability: 'ephemeral',
 });

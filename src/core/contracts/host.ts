@@ -1,6 +1,6 @@
 /**
- * What hosts say to each other and what a person says to one: acknowledgements of what is durable, and what to do with a dead
- * letter. Data and types only.
+ * The contracts and record types of a host itself: acknowledgements of durable messages, operator commands for dead letters,
+ * moving agents between hosts, and breach reports.
  */
 import type { Static } from 'typebox';
 import type { Id } from '../kernel/index.ts';
@@ -15,18 +15,21 @@ const closed = { additionalProperties: false } as const;
 const MessageId = Type.String({ pattern: '^[0-9a-f]{32}$' });
 const Reason = Type.Unsafe<RefusalReason>(Type.Enum(Object.keys(REFUSALS)));
 
-export const RESULT_CHARS_MAX = 4096; // of canonical JSON: an answer, not a document
-export const ACKS_MAX = 256; // one frame of messages is answered by one
+export const RESULT_CHARS_MAX = 4096; // characters of canonical JSON in a message's result
+export const ACKS_MAX = 256; // enough to acknowledge a whole frame of messages at once
 
 export const Acknowledgement = Type.Object(
   {
-    /** The message. */
+    /** The id of the acknowledged message. */
     id: MessageId,
-    /** null: it was handled, now or before, and that is durable. */
+    /** Why the message was rejected, or null if it has been handled durably, now or earlier. */
     refusal: Type.Union([Type.Null(), Type.Object({ reason: Reason, detail: Type.String({ maxLength: 4096 }) }, closed)]),
-    /** Canonical JSON of what the room answered; null = nothing. */
+    /** The actor's result as canonical JSON, or null if there is none. */
     result: Type.Union([Type.Null(), Type.String({ maxLength: RESULT_CHARS_MAX })]),
-    /** moved: the epoch under which it was sent. An answer to an earlier copy says nothing about the place of the later one. */
+    /**
+     * For the refusal `moved`: the directory epoch under which the message was sent, so that the sender can ignore a refusal of
+     * an earlier copy.
+     */
     epoch: Type.Optional(Type.Integer({ minimum: 0 })),
   },
   closed,
@@ -34,7 +37,10 @@ export const Acknowledgement = Type.Object(
 export type Acknowledgement = Static<typeof Acknowledgement>;
 
 const AckData = Type.Object({ acks: Type.Array(Acknowledgement, { minItems: 1, maxItems: ACKS_MAX }) }, closed);
-/** Of durable messages between hosts. Ephemeral itself: when it is lost, the message comes again and is answered again. */
+/**
+ * Acknowledges durable messages between hosts. It is not durable itself: if it is lost, the message is resent and acknowledged
+ * again.
+ */
 export const Ack: Contract<Static<typeof AckData>> = builtInContract('host.event.ack.v1', AckData, {
   durability: 'ephemeral',
   journal: 'window',
@@ -42,7 +48,10 @@ export const Ack: Contract<Static<typeof AckData>> = builtInContract('host.event
 });
 
 const LetterKey = Type.Object({ key: Type.String({ minLength: 1, maxLength: 1024 }) }, closed);
-/** Hands a dead letter in again, through the same gates as the first time. Its ttl counts anew: a person decided. */
+/**
+ * Resubmits a dead letter through the same checks as the original message. Its TTL restarts, because an operator requested the
+ * retry.
+ */
 export const RetryDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.retry-dead-letter.v1', LetterKey);
 const Restart = Type.Object({ ...LetterKey.properties, from: Type.String({ maxLength: 200 }) }, closed);
 /** Like `RetryDead`, but repeats work: from the step of this name, or from the start if it is empty. */
@@ -54,92 +63,97 @@ export const RESTART_PREFIX = 'from:';
 export function retriedFrom({ session }: Envelope): string | undefined {
   return session.startsWith(RESTART_PREFIX) ? session.slice(RESTART_PREFIX.length) : undefined;
 }
-/** Gives a dead letter up for good; the ledger says so. */
+/** Discards a dead letter permanently and records that in the ledger. */
 export const DropDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.drop-dead-letter.v1', LetterKey);
 
 const AgentName = Type.String({ pattern: '^agent:[!-~]+$', maxLength: 255 });
-/** A message that was handled, by the name of its deed: whoever brings it again has had it. */
+/** The deduplication record of a handled message. A later message with the same `key` is a duplicate. */
 export const Handled = Type.Object(
   {
     key: Type.String({ maxLength: DEED_CHARS_MAX }),
-    /** When it may be forgotten. */
+    /** When the record expires. */
     until: Type.Integer({ minimum: 0 }),
-    /** Canonical JSON of what the room answered; null = nothing. */
+    /** The actor's result as canonical JSON, or null if there is none. */
     result: Type.Union([Type.Null(), Type.String({ maxLength: RESULT_CHARS_MAX })]),
   },
   closed,
 );
 export type Handled = Static<typeof Handled>;
-export const HANDLED_MAX = 64; // with an answer of full size each, a quarter of a frame
+export const HANDLED_MAX = 64; // at the maximum result size, this many fill a quarter of a frame
 
 const AdoptData = Type.Object(
   {
     agent: AgentName,
-    /** Messages for it come in here that were sent under this epoch of the directory or a later one. Null: not yet, more is to come. */
+    /**
+     * The host accepts the agent's messages that were sent under this directory epoch or a later one. Null while more pages of
+     * `handled` follow.
+     */
     since: Type.Union([Type.Null(), Type.Integer({ minimum: 0 })]),
-    /** What was handled for it where it was. */
+    /** The agent's deduplication records from its previous host. */
     handled: Type.Array(Handled, { maxItems: HANDLED_MAX }),
   },
   closed,
 );
 export type Adopt = Static<typeof AdoptData>;
-/** An agent lives here from now on. */
+/** Makes the receiving host the owner of an agent. */
 export const AdoptAgent: Contract<Adopt> = builtInContract('host.intent.adopt-agent.v1', AdoptData);
 const ReleaseData = Type.Object({ agent: AgentName }, closed);
-/** An agent lives here no more: what is sent to it is answered `moved`. */
+/** Removes an agent from the receiving host, which then rejects its messages as `moved`. */
 export const ReleaseAgent: Contract<Static<typeof ReleaseData>> = builtInContract('host.intent.release-agent.v1', ReleaseData);
 
 const BreachData = Type.Object(
   {
-    /** `unknown-position`, `drawdown`: a rule of governance may know it. */
+    /** The kind of violation that halt rules match on, such as `unknown-position` or `drawdown`. */
     breach: Type.String({ pattern: '^[a-z][a-z0-9-]{0,63}$' }),
-    /** What has to stop, `venue/x`; null = whatever the host that hears it does. */
+    /** The scope to halt, such as `venue/x`, or null for the receiving host. */
     scope: Type.Union([Type.Null(), Type.String({ minLength: 1, maxLength: 256 })]),
     detail: Type.String({ maxLength: 1024 }),
   },
   closed,
 );
 export type Breach = Static<typeof BreachData>;
-/** Something is not as it must be. One report halts for some breaches, for others it takes more, from different sources. */
+/** Reports a safety violation. Some kinds trigger a halt at once, and others only after reports from several sources. */
 export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', BreachData, { ttlMax: 60_000 });
 
-/** Name under which a host keeps its own records, and the room that `query` answers for. */
+/** The actor name under which a host stores its own records and answers queries. */
 export const HOST_ROOM = 'host';
-/** Table of the dead letters in it, under their keys. */
+/** The host's table of dead letters, by their keys. */
 export const DEAD_TABLE = 'dead';
 
-/** One try that did not succeed. */
+/** One failed attempt. */
 export interface DeadTry {
   readonly at: number;
   readonly reason: RefusalReason;
   readonly detail: string;
 }
 
-/** What a host gave up on: a message it could not handle, one that its receiver never took, or a timer. */
+/**
+ * Something that the host gave up on: a message that it could not handle, a message that the receiver never accepted, or a timer.
+ */
 export interface DeadLetter extends Diagnosis {
-  /** `in/<id>`, `own/<id>`, `out/<id>` or `timer/<room>/<key>`. */
+  /** `in/<id>`, `own/<id>`, `out/<id>` or `timer/<actor>/<key>`. */
   readonly key: string;
-  /** in: it came from outside; own: from a room of this host to another; out: to another host. */
+  /** `in`: received from outside. `own`: sent between actors of this host. `out`: sent to another host. */
   readonly kind: 'in' | 'own' | 'out' | 'timer';
-  /** The room that failed or that sent it. */
+  /** The actor that failed to handle it, or that sent it. */
   readonly room: string;
-  /** Contract of the message; '' for a timer. */
+  /** The message's contract, or '' for a timer. */
   readonly type: string;
   readonly source: string;
   readonly audience: string;
-  /** Why it was given up last. */
+  /** The reason for the latest failure. */
   readonly reason: RefusalReason;
   readonly detail: string;
   readonly at: number;
-  /** The last 16. */
+  /** The last 16 attempts. */
   readonly history: readonly DeadTry[];
   readonly triesTotal: number;
-  /** The envelope as JSON, as it came; null for a timer, and for a message of more than 20 MiB. */
+  /** The original envelope as JSON. Null for a timer, and for a message of more than 20 MiB. */
   readonly bytes: string | null;
-  /** Its order among the messages to one peer; null: none was asked for. */
+  /** The key that orders it among the messages to the same peer, or null if it is unordered. */
   readonly order: string | null;
   readonly gated: boolean;
-  /** A person asked for it while the host was down: it is handed in when the host opens. */
+  /** An operator requested a retry while the host was down. The host resubmits the message when it starts. */
   readonly retry?: true;
   /** With `retry`: the `from` of `RestartDead`. */
   readonly retryFrom?: string;
@@ -150,18 +164,18 @@ export function resumes({ resume }: DeadLetter): boolean {
   return resume !== undefined && resume.isMismatch === undefined;
 }
 
-/** The message that a letter holds: what the ledger says of the letter, it says about that. Null: it was a timer. */
+/** The id of a dead letter's message, which is also the causation of its ledger entries. Null for a timer. */
 export function messageIn({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }
 
 export type HostQuestion =
-  /** In the order of their keys; at most 100 from after `after`. */
+  /** Lists up to 100 dead letters in key order, starting after `after`. */
   | { readonly kind: 'dead-letters'; readonly after: string | null }
   | { readonly kind: 'dead-letter'; readonly key: string }
   | { readonly kind: 'outbox' }
   | { readonly kind: 'agents' }
-  /** What was handled for an agent here, also after it left: at most 64 after the key `after`. */
+  /** Lists up to 64 deduplication records of an agent, starting after `after`. Works even after the agent has left this host. */
   | { readonly kind: 'handled'; readonly agent: string; readonly after: string | null };
 export type HostAnswer =
   | { readonly kind: 'dead-letters'; readonly letters: readonly DeadLetter[]; readonly total: number }

@@ -1,12 +1,12 @@
 /**
- * What hosts say to each other about their ledgers, so that a tail that was cut and a history that was shown in two versions are
- * found by others. No host sends these messages; they keep their numbers in the released catalogue.
+ * Contracts for exchanging signed ledger checkpoints, with which witnesses detect a truncated ledger or one that shows different
+ * histories to different hosts. No host sends these messages, but they keep their numbers in the released catalogue.
  */
 import type { Static } from 'typebox';
 import { builtInContract, type Contract, Type } from '../protocol/index.ts';
 import { closed, Count, Text, Who } from './words.ts';
 
-/** A checkpoint with a hundred witnesses. */
+/** A signed checkpoint as text, with space for a hundred witness signatures. */
 const Note = Type.String({ minLength: 1, maxLength: 16_384 });
 const Hash = Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' });
 export const HEARD_MAX = 64;
@@ -17,9 +17,9 @@ const Continuation = Type.Object({ before: Count, path: Type.Array(Hash, { maxIt
 const Stated = Type.Object(
   {
     checkpoint: Note,
-    /** That this log continues what it was at these sizes. */
+    /** Consistency proofs from earlier sizes of this ledger. */
     proofs: Type.Array(Continuation, { maxItems: PROOFS_MAX }),
-    /** The newest checkpoints that the sender was shown by others; not all of them each time. */
+    /** Some of the newest checkpoints that the sender has received from other hosts. */
     heard: Type.Array(Note, { maxItems: HEARD_MAX }),
   },
   closed,
@@ -27,9 +27,9 @@ const Stated = Type.Object(
 export type Stated = Static<typeof Stated>;
 const Countersigned = Type.Object(
   {
-    /** The one that was sent, with the witness's signature; null: proofs are missing. */
+    /** The received checkpoint with the witness's signature added, or null if proofs are missing. */
     checkpoint: Type.Union([Type.Null(), Note]),
-    /** Sizes from which the next checkpoint has to be proven. */
+    /** The ledger sizes from which the next checkpoint needs consistency proofs. */
     from: Type.Array(Count, { maxItems: PROOFS_MAX }),
   },
   closed,
@@ -37,7 +37,7 @@ const Countersigned = Type.Object(
 export type Countersigned = Static<typeof Countersigned>;
 const Split = Type.Object({ origin: Who, first: Note, second: Note, detail: Text }, closed);
 
-/** Every ten seconds, to each witness. The next one says all of it again. */
+/** Meant to be sent to each witness every ten seconds. It is not durable, because the next one supersedes it. */
 export const Checkpoint: Contract<Stated> = builtInContract('ledger.event.checkpoint.v1', Stated, {
   durability: 'ephemeral',
   journal: 'window',
@@ -48,7 +48,7 @@ export const CountersignedEvent: Contract<Countersigned> = builtInContract('ledg
   journal: 'window',
   ttlMax: 60_000,
 });
-/** Two signed texts that no honest log could both have signed. */
+/** Evidence of a split view: two signed checkpoints that cannot both belong to one append-only ledger. */
 export const SplitViewEvent: Contract<Static<typeof Split>> = builtInContract('ledger.event.split-view.v1', Split, {
   orderingKey: 'origin',
 });

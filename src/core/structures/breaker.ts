@@ -1,13 +1,14 @@
 /**
- * A circuit breaker: stops calls to what fails, lets a few through after a while, opens again or closes by how they end.
- * Owns counting and the three states; it makes no call, sets no timer and keeps nothing across a restart. Times are handed in.
+ * A circuit breaker (Nygard, Release It!, 2007). It blocks calls to a failing dependency, admits a few probe calls after a delay,
+ * and closes or reopens according to their results. It only counts and tracks state: the caller makes the calls and passes in the
+ * time, and nothing is persisted.
  *
- *   closed ──a rule is broken──▶ open ──openMs passed──▶ half-open ──enough probes succeed──▶ closed
- *                                 ▲                          │
- *                                 └── one fails or is silent: openMs doubles, up to its cap
+ *   closed ──threshold reached──▶ open ──openMs elapsed──▶ half-open ──enough probes succeed──▶ closed
+ *                                  ▲                          │
+ *                                  └── a probe fails or times out: openMs doubles, up to openMsMax
  *
- * Every state has a number. A permit carries it, and the end of a call that began in another state says nothing about this one.
- * Sources: Nygard, Release It!, 2007; seed thresholds by number, share with a minimum volume, and failures in a row.
+ * Each admitted call gets a permit, a number that changes with every state transition. Results with an outdated permit are
+ * ignored.
  */
 import { assert } from '../kernel/index.ts';
 import { SlidingCounts } from './sliding-counts.ts';
@@ -16,20 +17,20 @@ export type BreakerState = 'closed' | 'open' | 'half-open';
 
 export interface BreakerRules {
   readonly windowMs: number;
-  /** Of the window; it moves by one bucket at a time. */
+  /** The number of buckets in the sliding window, which advances one bucket at a time. */
   readonly buckets: number;
-  /** Opens at so many failures in the window, whatever the volume; null = no such rule. */
+  /** Opens at this many failures in the window, regardless of the number of calls. Null disables the rule. */
   readonly failuresMax: number | null;
-  /** Opens when so many of a thousand calls in the window failed, at least `volumeMin` of them known; null = no such rule. */
+  /** Opens at this failure rate per thousand calls, once the window has at least `volumeMin` results. Null disables the rule. */
   readonly failurePermilleMax: number | null;
   readonly volumeMin: number;
-  /** Opens at so many failures in a row; null = no such rule. */
+  /** Opens at this many consecutive failures. Null disables the rule. */
   readonly consecutiveMax: number | null;
   readonly openMs: number;
   readonly openMsMax: number;
-  /** In flight at once while half-open, and as many have to succeed. */
+  /** The number of probe calls admitted while half-open. All must succeed for the breaker to close. */
   readonly probes: number;
-  /** A probe that is silent for so long failed: else a lost one would block for ever. */
+  /** The probe timeout. A probe without a result counts as failed, so that a lost probe cannot block the breaker forever. */
   readonly probeMs: number;
 }
 
@@ -65,12 +66,15 @@ export class CircuitBreaker {
     this.#openMs = openMs;
   }
 
-  /** Failed and done calls in the window; `late`: ends of calls that began in another state, since the start. */
+  /**
+   * Returns the failed and successful (`done`) calls in the window, the consecutive failures (`inRow`), and the total number of
+   * results that were ignored because their permit was outdated (`late`).
+   */
   counts(now: number): { readonly failed: number; readonly done: number; readonly inRow: number; readonly late: number } {
     return { failed: this.#counts.sum(FAILED, now), done: this.#counts.sum(DONE, now), inRow: this.#inRow, late: this.#late };
   }
 
-  /** What time alone changes counts from when it happened, not from when somebody asks. */
+  /** Returns the current state. A time-based transition is dated when it became due, not when this method was called. */
   state(now: number): BreakerState {
     const { probeMs } = this.#rules;
     if (this.#state === 'half-open' && this.#probing > 0 && now - this.#since >= probeMs) this.#reopen(this.#since + probeMs);
@@ -78,7 +82,7 @@ export class CircuitBreaker {
     return this.#state;
   }
 
-  /** A permit goes back into `report` with how the call ended. */
+  /** Decides whether a call may start. Pass the returned permit to `report` when the call ends. */
   admit(now: number): Admission {
     const state = this.state(now);
     if (state === 'open') return { ok: false, reason: 'open', retryAfterMs: this.#since + this.#openMs - now };
@@ -86,7 +90,7 @@ export class CircuitBreaker {
       if (this.#probing + this.#probed >= this.#rules.probes)
         return { ok: false, reason: 'probing', retryAfterMs: this.#since + this.#rules.probeMs - now };
       this.#probing += 1;
-      this.#since = now; // the time-out counts from the last probe
+      this.#since = now; // the probe timeout runs from the latest probe
     }
     return { ok: true, permit: this.#permit };
   }
@@ -113,18 +117,18 @@ export class CircuitBreaker {
     return this.#state;
   }
 
-  /** In place of `report`, for a call that says nothing: where it was a probe, another one may go. */
+  /** Call instead of `report` if the call ended without an informative result. If it was a probe, another probe may start. */
   withdraw(permit: number, now: number): void {
     if (this.state(now) === 'half-open' && permit === this.#permit) this.#probing -= 1;
   }
 
-  /** By an operator or a message: open for the first open time, from now on. */
+  /** Forces the breaker open for the initial `openMs`, starting now. */
   trip(now: number): void {
     this.#openMs = this.#rules.openMs;
     this.#enter('open', now);
   }
 
-  /** By an operator or a message: closed with nothing counted. */
+  /** Forces the breaker closed and clears its counts. */
   reset(now: number): void {
     this.#close(now);
   }

@@ -1,7 +1,7 @@
 /**
- * A bulkhead: places of its own for one kind of work, and a bounded line before them, so that what hangs or comes in masses takes nobody
- * else's. Owns who is in and who waits; starts nothing. How many places there are may change at any time: whoever is in stays.
- * Source: Nygard, Release It!, 2007.
+ * A bulkhead (Nygard, Release It!, 2007): a concurrency limit with a bounded FIFO queue for one kind of work, so that a hang or a
+ * flood cannot use up the capacity of other work. It only tracks slots, and the caller starts the work. The limit may change at
+ * any time, and lowering it does not evict running work.
  */
 export class Bulkhead<T> {
   readonly #places: () => number;
@@ -18,14 +18,16 @@ export class Bulkhead<T> {
     return this.#inside === 0 && this.#waiting.length === 0;
   }
 
-  /** False: the line is full. */
+  /** Queues an item. Returns false if the queue is full. */
   wait(one: T): boolean {
     if (this.#waiting.length >= this.#waitingMax) return false;
     this.#waiting.push(one);
     return true;
   }
 
-  /** Whoever waits longest, if there is a place: it is in until `leave`. */
+  /**
+   * Dequeues the oldest item if a slot is free, and otherwise returns null. The item occupies the slot until `leave` is called.
+   */
   enter(): T | null {
     if (this.#inside >= this.#places() || this.#waiting.length === 0) return null;
     this.#inside += 1;
@@ -36,7 +38,7 @@ export class Bulkhead<T> {
     this.#inside -= 1;
   }
 
-  /** False: it did not wait. */
+  /** Removes an item from the queue. Returns false if it was not queued. */
   giveUp(one: T): boolean {
     const at = this.#waiting.indexOf(one);
     if (at >= 0) this.#waiting.splice(at, 1);

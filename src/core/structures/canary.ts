@@ -1,10 +1,11 @@
 /**
- * Whether a new way of doing something may do more of it: both ways side by side, judged by counts alone, as often as anybody likes.
- * Owns the rule; knows neither what is done nor why it fails. Outcomes are taken for independent of each other.
+ * A sequential statistical test that decides whether a canary (a new version that runs beside the current one) may get more
+ * traffic. It compares failure counts only, assumes independent outcomes, and stays valid however often it is evaluated.
  *
- * The rate of a way lies between two bounds. A rate is ruled out once exactly what was seen had a chance of less than one in `odds * (n + 1)`
- * under it; that the true one is ever ruled out, at whatever count one looks, has a chance of one in `odds` at most.
- * Source: Robbins, Statistical methods related to the law of the iterated logarithm, 1970; the bound is Ville's, for a uniform mixture.
+ * Each version's failure rate is bounded by a confidence sequence. A rate is rejected once the probability of the observed count
+ * under it falls below 1 / (`odds` * (n + 1)). The probability that the true rate is ever rejected is then at most 1 / `odds`.
+ * This is Ville's inequality for a uniform mixture (Robbins, Statistical methods related to the law of the iterated logarithm,
+ * 1970).
  */
 import { assert, naturalLog } from '../kernel/index.ts';
 import { hashKey } from './key-table.ts';
@@ -12,37 +13,41 @@ import { hashKey } from './key-table.ts';
 const MILLION = 1_000_000;
 const HALF_LN_2PI = 0.9189385332046727;
 
+/** `bad` failures among `of` observations. */
 export interface Counted {
   readonly of: number;
   readonly bad: number;
 }
 
-/** Of one thing that can go wrong. */
+/** The counts of one kind of failure for the current version (`now`) and the canary (`next`). */
 export interface Compared {
   readonly now: Counted;
   readonly next: Counted;
-  /** So many of a million are no fault, whatever the other way does. */
+  /** The failure rate, per million, that is acceptable regardless of how the current version performs. */
   readonly allowed: number;
 }
 
 export interface CanaryRules {
-  /** Each bound is wrong in one of so many cases at most. */
+  /** Each confidence bound is wrong with a probability of at most 1 / `odds`. */
   readonly odds: number;
-  /** Of a million of all, how many more may go wrong because of the next step. */
+  /** The additional failures, per million of all traffic, that the next rollout step may cause. */
   readonly costMax: number;
 }
 
-/** worse: for certain. harmless: the next step costs no more than it may. open: nobody knows yet. */
+/**
+ * `worse`: the canary fails significantly more often. `harmless`: the next step stays within `costMax`. `open`: more data is
+ * needed.
+ */
 export type CanaryVerdict = 'worse' | 'harmless' | 'open';
 
-/** `share`: what the new way would have next, in percent. Of several things that can go wrong each has its own verdict. */
+/** Judges one kind of failure. `share` is the percentage of traffic that the canary would get in the next step. */
 export function judgeCanary({ now, next, allowed }: Compared, share: number, { odds, costMax }: CanaryRules): CanaryVerdict {
   const [before, after] = [rateBounds(now, odds), rateBounds(next, odds)];
   if (after.low > Math.max(allowed, before.high)) return 'worse';
   return (after.high - Math.max(allowed, before.low)) * share <= costMax * 100 ? 'harmless' : 'open';
 }
 
-/** In millionths, rounded outwards. O(1). */
+/** Confidence bounds on a failure rate, in millionths and rounded outwards. O(1). */
 export function rateBounds({ of, bad }: Counted, odds: number): { readonly low: number; readonly high: number } {
   assert(bad >= 0 && bad <= of, `${bad} of ${of}`);
   if (of === 0) return { low: 0, high: MILLION };
@@ -52,12 +57,12 @@ export function rateBounds({ of, bad }: Counted, odds: number): { readonly low: 
     const yes = bad === 0 ? 0 : bad * naturalLog(rate / MILLION);
     return seen + yes + (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <= 0;
   };
-  // What is ruled out lies on both sides of what was seen: the nearest of it to either side.
+  // The rejected rates lie on both sides of the observed rate. Find the closest one on each side.
   const middle = Math.floor((bad * MILLION) / of);
   return { low: isOut(0) ? nearest(0, middle, isOut) : 0, high: isOut(MILLION) ? nearest(MILLION, middle + 1, isOut) : MILLION };
 }
 
-/** Of the numbers from `out`, for which it holds, towards `within` the last one for which it does. */
+/** Binary search from `out`, which satisfies the predicate, towards `within`. Returns the last integer that satisfies it. */
 function nearest(out: number, within: number, holds: (one: number) => boolean): number {
   let [yes, no] = [out, within];
   while (Math.abs(no - yes) > 1) {
@@ -68,7 +73,7 @@ function nearest(out: number, within: number, holds: (one: number) => boolean): 
   return yes;
 }
 
-/** Stirling's series; below 16 by multiplication. */
+/** ln(n!), computed directly below 16 and by Stirling's series from there on. */
 function lnFactorial(n: number): number {
   if (n < 16) {
     let product = 1;
@@ -80,7 +85,7 @@ function lnFactorial(n: number): number {
 
 const hash = new Int32Array(2);
 
-/** From 0 to 99, the same for the same text for ever: those below a share are its part. */
+/** Hashes a string to a stable bucket from 0 to 99. A canary with a share of n percent gets the buckets below n. */
 export function percentileOf(text: string): number {
   hashKey([0x736b, 0x6569], text, hash);
   return (hash[0]! >>> 0) % 100;

@@ -1,11 +1,12 @@
 /**
- * Who can do it: from required capabilities with levels and attributes to candidates, best first, or why nobody. Owns an index of
- * one bit for each agent and term; agents are dense numbers, what they are called is the caller's. A match over 30,000 agents is
- * some thousand words of bits and a look at each candidate. It keeps no load and promises nobody anything: the caller hands in a cost.
+ * An index that finds the agents with the required capabilities and attributes, ranks them, and explains an empty result. Agents
+ * are identified by dense integers. Each *term*, such as `gpu >= 2` or `class = edge`, has a bitset of the agents that satisfy
+ * it, so a match over 30,000 agents scans a few thousand 32-bit words. The index tracks no load and reserves nothing; the caller
+ * passes in each agent's cost.
  */
 import { assert } from '../kernel/index.ts';
 
-/** A level counts as having all below it. */
+/** A capability at a level. An agent with a given level also satisfies all lower levels. */
 export interface Need {
   readonly capability: string;
   /** 1 (the default) to 8. */
@@ -14,23 +15,23 @@ export interface Need {
 
 export interface MatchQuery {
   readonly needs: readonly Need[];
-  /** Each must be equal: `{ class: 'gpu', sector: 'eu' }`. */
+  /** Attributes that must all match exactly, such as `{ class: 'gpu', sector: 'eu' }`. */
   readonly attributes?: Readonly<Record<string, string>>;
-  /** Most important first; one that an agent lacks costs it rank, never its place. */
+  /** Preferences, most important first. An agent that lacks one ranks lower but is not excluded. */
   readonly prefer?: readonly (Need | { readonly attribute: string; readonly value: string })[];
   readonly limit: number;
 }
 
-/** Terms as text, as in `gpu >= 2`, `class = edge`, `available`. */
+/** Explains an empty match with one row for each term, such as `gpu >= 2`, `class = edge` or `available`. See `whyNobody`. */
 export type NoMatch = readonly { readonly term: string; readonly have: number; readonly leftWithAllBefore: number }[];
 
 export const LEVELS_MAX = 8;
-export const TERMS_MAX = 4_096; // 15 MB of bits for 30,000 agents; a term for each agent is a name, not an attribute
-const PREFERENCES_MAX = 16; // more than anybody ranks by; the rank stays a small integer
+export const TERMS_MAX = 4_096; // 15 MB of bitsets for 30,000 agents; attributes must not be unique per agent
+const PREFERENCES_MAX = 16; // keeps a candidate's rank a small integer
 
 interface Candidate {
   readonly agent: number;
-  /** A bit for each preference that it lacks, the most important one highest. */
+  /** A bitmask of the preferences that the agent lacks, with the most important one in the highest bit. */
   readonly lack: number;
   readonly price: number;
 }
@@ -49,7 +50,10 @@ export class CapabilityMatcher {
     this.#empty = new Int32Array(this.#words);
   }
 
-  /** Replaces what is known of the agent; available from then on. False, and nothing changed, when the index is full. O(all terms). */
+  /**
+   * Replaces the agent's capabilities and attributes, and marks it available. Returns false, without changing anything, if the
+   * index is full. O(all terms).
+   */
   describe(agent: number, capabilities: readonly Need[], attributes: Readonly<Record<string, string>> = {}): boolean {
     assert(agent >= 0 && agent < this.#agents, `agent ${agent} of ${this.#agents}`);
     const terms = new Set(Object.entries(attributes).map(([name, value]) => attributeTerm(name, value)));
@@ -81,7 +85,10 @@ export class CapabilityMatcher {
     else this.#available[agent >>> 5]! &= ~(1 << (agent & 31));
   }
 
-  /** The first `limit`: by preferences in their order, then by the smaller `cost[agent]` (load, impedance), then by number. */
+  /**
+   * Returns the best `limit` agents, ordered by preferences, then by lowest `cost[agent]` (such as load or latency), then by
+   * number.
+   */
   match(query: MatchQuery, cost: ArrayLike<number> | null = null): readonly number[] {
     const { prefer = [], limit } = query;
     assert(prefer.length <= PREFERENCES_MAX, `${prefer.length} preferences: at most ${PREFERENCES_MAX}`);
@@ -90,8 +97,8 @@ export class CapabilityMatcher {
       this.#bits('attribute' in each ? attributeTerm(each.attribute, each.value) : levelTerm(each)),
     );
     if (limit <= 0) return [];
-    const best: Candidate[] = []; // sorted, at most `limit`
-    let worst: Candidate | null = null; // of a full list: most candidates are compared with it alone
+    const best: Candidate[] = []; // sorted, with at most `limit` entries
+    let worst: Candidate | null = null; // the last entry once `best` is full; it rules out most candidates
     for (let word = 0; word < this.#words; word++) {
       let bits = this.#available[word]!;
       for (let i = 0; i < required.length && bits !== 0; i++) bits &= required[i]![word]!;
@@ -101,7 +108,7 @@ export class CapabilityMatcher {
         let lack = 0;
         for (let i = 0; i < preferred.length; i++) lack = lack * 2 + ((preferred[i]![word]! & bit) === 0 ? 1 : 0);
         const price = cost === null ? 0 : cost[agent]!;
-        // Agents come by number: an equal one stays behind.
+        // Agents are visited in ascending order, so on a tie the earlier agent wins.
         if (worst !== null && (lack > worst.lack || (lack === worst.lack && price >= worst.price))) continue;
         let at = best.length;
         while (at > 0 && (lack < best[at - 1]!.lack || (lack === best[at - 1]!.lack && price < best[at - 1]!.price))) at -= 1;
@@ -113,7 +120,10 @@ export class CapabilityMatcher {
     return best.map(({ agent }) => agent);
   }
 
-  /** Each term with how many have it, and how many are left with all terms before it: the first 0 is what nobody has together. */
+  /**
+   * For each required term, counts the agents that satisfy it (`have`) and those that also satisfy all earlier terms
+   * (`leftWithAllBefore`). The first zero in the latter shows which combination no agent has.
+   */
   whyNobody(query: MatchQuery): NoMatch {
     const left = new Int32Array(this.#words).fill(-1);
     return [...this.#required(query), 'available'].map((term) => {
@@ -141,7 +151,7 @@ function levelTerm({ capability, level = 1 }: Need): string {
   return `${capability} >= ${level}`;
 }
 
-// Ends with a quotation mark, a capability's term with a digit: they cannot be confused.
+// An attribute term ends with a quotation mark and a capability term with a digit, so the two cannot collide.
 function attributeTerm(name: string, value: string): string {
   return `${JSON.stringify(name)} = ${JSON.stringify(value)}`;
 }

@@ -1,9 +1,9 @@
 /**
- * Who gets the credit when several did the same: the exact Shapley value of the coverage game, in which a coalition is worth
- * the weight of the items that at least one of its members covers. There the value has a closed form: every item is shared
- * evenly among those who cover it, so nothing is sampled and a million items take milliseconds.
- * `shapleyValues` solves games without a closed form.
- * It knows nothing of agents' names or of what an item is. Source: L. S. Shapley, A Value for n-Person Games, 1953.
+ * Divides credit among players by their Shapley values (L. S. Shapley, A Value for n-Person Games, 1953).
+ *
+ * `coverageShares` solves the coverage game, in which a coalition is worth the weight of the items that at least one member
+ * covers. That game has a closed form, which splits each item evenly among the players that cover it, so a million items take
+ * milliseconds. `shapleyValues` solves games without a closed form.
  */
 import { assert, type Random } from '../kernel/index.ts';
 
@@ -11,17 +11,17 @@ const EXACT_PLAYERS_MAX = 12;
 /** The standard error of a value is then at most 1.6 % of the range of its marginal contributions. */
 const SAMPLED_ORDERS = 1000;
 
-/** Player `player[k]` covers item `item[k]`. A pair that is given twice counts once, an item that nobody covers for nobody. */
+/** Player `player[k]` covers item `item[k]`. Duplicate pairs count once, and uncovered items earn no credit. */
 export interface Coverage {
   readonly players: number;
   readonly items: number;
   readonly player: ArrayLike<number>;
   readonly item: ArrayLike<number>;
-  /** By item, not negative; 1 for each where it is not given. */
+  /** The non-negative weight of each item. Default: 1 for every item. */
   readonly weight?: ArrayLike<number>;
 }
 
-/** The share of each player; together they are the weight of all covered items. O(players + items + pairs). */
+/** Returns each player's share. The shares sum to the weight of all covered items. O(players + items + pairs). */
 export function coverageShares({ players, items, player, item, weight }: Coverage): Float64Array {
   const pairs = player.length;
   assert(item.length === pairs, `${pairs} players for ${item.length} items: a pair has both`);
@@ -41,7 +41,7 @@ export function coverageShares({ players, items, player, item, weight }: Coverag
   }
 
   const shares = new Float64Array(players);
-  const seenAt = new Int32Array(players).fill(-1); // the last item at which a player was met
+  const seenAt = new Int32Array(players).fill(-1); // the last item that each player was counted for, to skip duplicate pairs
   for (let i = 0; i < items; i++) {
     const from = start[i]!;
     let distinct = from;
@@ -61,8 +61,8 @@ export function coverageShares({ players, items, player, item, weight }: Coverag
 export type Worth = (isMember: Uint8Array) => number;
 
 /**
- * The Shapley values of any game: exact for up to 12 players, and otherwise the mean over random orders of arrival (Castro, Gómez and
- * Tejada, 2009). Either way they sum to what all players together add.
+ * The Shapley values of any game: exact for up to 12 players, and otherwise the mean over random orders of arrival (Castro, Gómez
+ * and Tejada, 2009). In both cases they sum to the worth of the full coalition minus that of the empty one.
  */
 export function shapleyValues(players: number, worth: Worth, random: Random): Float64Array {
   if (players <= EXACT_PLAYERS_MAX) return exactValues(players, worth);
@@ -85,7 +85,7 @@ export function shapleyValues(players: number, worth: Worth, random: Random): Fl
 }
 
 function exactValues(players: number, worth: Worth): Float64Array {
-  // By the size of a coalition: the probability that exactly its other members arrive before a given one.
+  // `weights[size]` is the probability that exactly the other members of a coalition of that size arrive before a given member.
   const weights = [0, 1 / players];
   for (let size = 1; size < players; size++) weights.push((weights[size]! * size) / (players - size));
   const [values, worths, isMember] = [new Float64Array(players), new Float64Array(1 << players), new Uint8Array(players)];

@@ -1,13 +1,15 @@
 /**
- * A directed acyclic graph over dense integers 0..size-1 in compressed rows: two typed arrays per direction, nothing
- * allocated per edge. Owns ids becoming numbers, the topological order, and the naming of what is wrong: duplicate ids,
- * unknown ids, cycles as a path. It knows nothing of durations; who schedules keeps those beside it.
- * Pure and deterministic: equal input gives equal order, ties go to the smaller number.
+ * Directed acyclic graphs over the integers 0..size-1, stored as compressed sparse rows with no allocation per edge. The module
+ * maps string ids to numbers, computes the topological order, and reports duplicate ids, unknown ids and cycles. It is
+ * deterministic: the same input gives the same order, and ties go to the smaller number.
  */
 
 import { assert } from '../kernel/index.ts';
 
-/** Row `i` of a direction holds the entries start[i] .. start[i+1]-1. */
+/**
+ * The successors of node `i` are at the positions `successorStart[i]` to `successorStart[i + 1] - 1` of `successor`. Predecessors
+ * are stored likewise.
+ */
 export interface Dag {
   readonly size: number;
   readonly edges: number;
@@ -18,21 +20,21 @@ export interface Dag {
   readonly predecessorStart: Int32Array;
   readonly predecessor: Int32Array;
   readonly predecessorWeight: Float64Array;
-  /** Every node after its predecessors. */
+  /** A topological order: every node comes after its predecessors. */
   readonly order: Int32Array;
-  /** Edges on the longest path from an entry to the node: smaller never depends on larger. */
+  /** The number of edges on the longest path from a root to each node. A node depends only on nodes of smaller depth. */
   readonly depth: Int32Array;
 }
 
 export type DagResult =
   | { readonly ok: true; readonly dag: Dag }
-  /** Each cycle as the nodes along the edges, the first repeated at the end: [0, 2, 0]. */
+  /** Each cycle lists its nodes in edge order and repeats the first at the end, as in [0, 2, 0]. */
   | { readonly ok: false; readonly cycles: readonly (readonly number[])[] };
 
-/** More cycles than this are not listed: whoever repairs ten starts again anyway. */
+/** The most cycles to report. Any others are found once these are fixed. */
 const CYCLES_MAX = 10;
 
-/** Edge k goes from[k] -> to[k]; both must be in 0..size-1. Weight 0 where `weight` is not given. O(nodes + edges). */
+/** Builds the graph whose edge k runs from `from[k]` to `to[k]`, both in 0..size-1. Weights default to 0. O(nodes + edges). */
 export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<number>, weight?: ArrayLike<number>): DagResult {
   const edges = from.length;
   const successorStart = new Int32Array(size + 1);
@@ -66,7 +68,7 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
     predecessorWeight[back] = w;
   }
 
-  // Kahn's algorithm; `order` is its queue at the same time.
+  // Kahn's algorithm. `order` doubles as its queue.
   const order = new Int32Array(size);
   const depth = new Int32Array(size);
   const waiting = new Int32Array(size);
@@ -102,10 +104,13 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
   };
 }
 
-/** A node that still waits has a predecessor that still waits: walking back from it must close a cycle. */
+/**
+ * Finds cycles after Kahn's algorithm has stalled. Every unordered node has an unordered predecessor, so walking backwards from
+ * one must reach a cycle.
+ */
 function findCycles(size: number, waiting: Int32Array, start: Int32Array, predecessor: Int32Array): number[][] {
   const cycles: number[][] = [];
-  const walkOf = new Int32Array(size); // 0 = not visited, else the number of the walk
+  const walkOf = new Int32Array(size); // the number of the walk that visited each node, or 0
   for (let first = 0, walk = 1; first < size && cycles.length < CYCLES_MAX; first++, walk++) {
     const path: number[] = [];
     let i = first;
@@ -116,8 +121,8 @@ function findCycles(size: number, waiting: Int32Array, start: Int32Array, predec
       while (waiting[predecessor[e]!] === 0) e++;
       i = predecessor[e]!;
     }
-    if (path.length === 0 || walkOf[i] !== walk) continue; // ran into the cycle of an earlier walk
-    const cycle = path.slice(path.indexOf(i)).toReversed(); // walked against the edges
+    if (path.length === 0 || walkOf[i] !== walk) continue; // no new cycle: the node is ordered, or an earlier walk got here first
+    const cycle = path.slice(path.indexOf(i)).toReversed(); // the walk went against the edges
     const smallest = cycle.indexOf(cycle.reduce((a, b) => Math.min(a, b)));
     const turned = [...cycle.slice(smallest), ...cycle.slice(0, smallest)];
     cycles.push([...turned, turned[0]!]);
@@ -125,7 +130,7 @@ function findCycles(size: number, waiting: Int32Array, start: Int32Array, predec
   return cycles;
 }
 
-/** What has an id and names the ids it needs. */
+/** A node with a string id and the ids of its dependencies. */
 export interface Node {
   readonly id: string;
   readonly needs: readonly string[];
@@ -134,7 +139,7 @@ export interface Node {
 export type NameProblem =
   | { readonly kind: 'duplicate'; readonly at: number; readonly id: string; readonly first: number }
   | { readonly kind: 'unknown'; readonly at: number; readonly id: string; readonly need: string }
-  /** `a -> b -> a`: a needs b, b needs a. `at` is the position of the first. */
+  /** The path `a -> b -> a` means that a needs b and b needs a. `at` is the index of its first node. */
   | { readonly kind: 'cycle'; readonly at: number; readonly path: readonly string[]; readonly positions: readonly number[] };
 
 export type NamedDag =
@@ -142,8 +147,8 @@ export type NamedDag =
   | { readonly ok: false; readonly problems: readonly NameProblem[] };
 
 /**
- * The graph of what is needed: an edge runs from each need to the node that needs it; node i is nodes[i], weights are 0.
- * A need named twice counts once. Cycles are looked for only when all names are right.
+ * Builds a dependency graph with an edge from each dependency to its dependent. Node i is `nodes[i]`, all weights are 0, and
+ * duplicate dependencies count once. Cycles are reported only if there are no duplicate or unknown ids.
  */
 export function dagOfNeeds(nodes: readonly Node[]): NamedDag {
   const problems: NameProblem[] = [];
@@ -169,7 +174,7 @@ export function dagOfNeeds(nodes: readonly Node[]): NamedDag {
   const built = buildDag(nodes.length, from, to);
   if (built.ok) return built;
   for (const cycle of built.cycles) {
-    const positions = cycle.toReversed(); // edges run need -> needing; people read the other way
+    const positions = cycle.toReversed(); // edges point to dependents, but the report follows the dependencies
     problems.push({ kind: 'cycle', at: positions[0]!, path: positions.map((i) => nodes[i]!.id), positions });
   }
   return { ok: false, problems };

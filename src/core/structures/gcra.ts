@@ -1,25 +1,27 @@
 /**
- * Rate limits for many keys by the generic cell rate algorithm: two numbers for each key, the time at which its bucket would be
- * full again and its limit. Owns the arithmetic; whoever refuses says why. Exact: times are counted in parts of a millisecond of
- * which every cost is a whole number, so that nothing drifts, at any rate. Source: ITU-T I.371, annex A.
+ * Rate limiting for many keys with the generic cell rate algorithm (GCRA; ITU-T I.371, annex A), which is equivalent to a token
+ * bucket. Each key stores only its limit and the time at which its bucket will be full again. Time is counted in units of
+ * 1/`count` ms, so all arithmetic is on integers and no rate drifts.
  */
 import { assert } from '../kernel/index.ts';
 
 export interface RateLimit {
-  /** So many in `perMs`, evenly. */
+  /** The sustained rate is `count` units every `perMs`. */
   readonly count: number;
   readonly perMs: number;
-  /** So many at once after a rest. */
+  /** The bucket size: how many units can be taken at once after an idle period. */
   readonly burst: number;
 }
 
 export class GcraTable {
   readonly #limits: readonly RateLimit[];
   readonly #limitOf: Uint8Array;
-  readonly #fullAt: Float64Array; // in 1/count ms after `origin`
+  readonly #fullAt: Float64Array; // in units of 1/count ms since `origin`
   readonly #origin: number;
 
-  /** All keys begin with limit 0 and a full bucket. No time may be before `origin`. */
+  /**
+   * Keys are the integers below `keys`. Each starts with `limits[0]` and a full bucket. No `now` may be earlier than `origin`.
+   */
   constructor(keys: number, limits: readonly RateLimit[], origin: number) {
     assert(limits.length >= 1 && limits.length <= 256, `${limits.length} limits: 1 to 256`);
     for (const { count, perMs, burst } of limits) {
@@ -33,14 +35,17 @@ export class GcraTable {
     this.#origin = origin;
   }
 
-  /** The key begins anew under this limit, with a full bucket. */
+  /** Assigns `limits[limit]` to the key and refills its bucket. */
   setLimit(key: number, limit: number): void {
     assert(limit < this.#limits.length, `limit ${limit} of ${this.#limits.length}`);
     this.#limitOf[key] = limit;
     this.#fullAt[key] = 0;
   }
 
-  /** 0 = taken. Else nothing was, and it is the time to wait in whole ms; Infinity when the burst is smaller than the cost. */
+  /**
+   * Takes `cost` units and returns 0. If too few are available, takes nothing and returns the wait in whole ms, or Infinity if
+   * `cost` exceeds the burst.
+   */
   take(key: number, now: number, cost = 1): number {
     const { count, perMs, burst } = this.#limits[this.#limitOf[key]!]!;
     if (cost > burst) return Infinity;
@@ -52,7 +57,7 @@ export class GcraTable {
     return 0;
   }
 
-  /** What could be taken at once, in whole units. */
+  /** The number of whole units that the key could take now. */
   left(key: number, now: number): number {
     const { count, perMs, burst } = this.#limits[this.#limitOf[key]!]!;
     const used = Math.max(0, this.#fullAt[key]! - (now - this.#origin) * count);

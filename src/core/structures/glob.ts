@@ -1,22 +1,26 @@
 /**
- * Globs over repository paths: which files a claim covers. Own code rather than a dependency, because a claim is a
- * security decision about hostile paths: the pattern becomes a list of tokens that is walked as an automaton, one step per
- * character, O(path x pattern) and never a backtracking regular expression; and every form it does not know is refused
- * when the claim is read, never given a meaning by surprise.
+ * Glob matching on repository paths, used for claims (the paths that a task may change). A claim is a security decision on
+ * untrusted paths, which is why no library is used. Patterns run as a nondeterministic automaton in O(path x pattern) without
+ * backtracking, and unsupported syntax is rejected when the pattern is compiled.
  *
- *   *  any characters but /      ?  one character but /      [a-z] [!a-z]  one of, none of      {a,b}  either
- *   **  as a whole segment: any number of segments           a/  everything below a            \x  x itself
- *   src/parser  the file, or everything below the directory of that name (also after wildcards in earlier segments)
+ *   *           any characters except /
+ *   ?           one character except /
+ *   [a-z]       one character of the class; [!a-z] negates it
+ *   {a,b}       either alternative
+ *   **          as a whole segment, any number of segments
+ *   \x          the literal character x
+ *   a/          everything below the directory a
+ *   src/parser  that file, or everything below that directory (also after wildcards in earlier segments)
  *
- * Wildcards match leading dots: what a claim covers must not depend on a convention of shells.
+ * Unlike in a shell, wildcards also match a leading dot.
  */
 
 export type Glob =
   | { readonly ok: true; readonly pattern: string; readonly literal: boolean; matches(path: string): boolean }
   | { readonly ok: false; readonly why: string };
 
-const PATTERN_MAX = 1024; // as long as the longest path that anybody types
-const ALTERNATIVES_MAX = 64; // {a,b}{c,d}... doubles: six pairs are more than a claim needs
+const PATTERN_MAX = 1024; // longer than any realistic path
+const ALTERNATIVES_MAX = 64; // each {a,b} doubles the count, so this allows six pairs
 
 type Token =
   | { readonly kind: 'character'; readonly code: number }
@@ -27,7 +31,10 @@ const SLASH = 47;
 
 class Refused extends Error {}
 
-/** Never throws. `literal` says that the pattern names one path without any wildcard. */
+/**
+ * Compiles a pattern. An invalid one gives `ok: false` instead of an exception. `literal` is true if the pattern is one path
+ * without wildcards.
+ */
 export function compileGlob(pattern: string): Glob {
   try {
     const automata = read(pattern);
@@ -59,7 +66,7 @@ function read(pattern: string): Token[][] {
   });
 }
 
-/** {a,b}c -> ac, bc; nested braces too. */
+/** Expands braces, including nested ones: `{a,b}c` gives `ac` and `bc`. */
 function alternatives(text: string): string[] {
   let done: string[] = [''];
   for (let i = 0; i < text.length; i++) {
@@ -105,7 +112,7 @@ function braces(text: string, open: number): { options: string[]; end: number } 
 function endOfClass(text: string, open: number): number {
   let i = open + 1;
   if (text[i] === '!' || text[i] === '^') i++;
-  if (text[i] === ']') i++; // []a] holds ]
+  if (text[i] === ']') i++; // a leading ] is a member of the class, as in []a]
   while (i < text.length && text[i] !== ']') i += text[i] === '\\' ? 2 : 1;
   if (i >= text.length) throw new Refused('has a [ without ]');
   return i;
@@ -121,7 +128,7 @@ function tokenize(text: string): Token[] {
       const whole = end - i === 2 && (i === 0 || text[i - 1] === '/');
       if (whole && end === text.length) found.push({ kind: 'rest' });
       else if (whole && text[end] === '/') {
-        if (found.at(-1)?.kind !== 'segments') found.push({ kind: 'segments' }); // **/**/ is **/
+        if (found.at(-1)?.kind !== 'segments') found.push({ kind: 'segments' }); // consecutive **/ segments collapse into one
         end++;
       } else found.push({ kind: 'star' });
       i = end - 1;
@@ -157,11 +164,12 @@ function classOf(body: string): Token {
   return { kind: 'class', not, ranges };
 }
 
+/** Simulates the automaton. State i is active if the first i tokens can match the part of the path read so far. */
 function matches(pattern: readonly Token[], path: string): boolean {
   const end = pattern.length;
   let now = new Uint8Array(end + 1);
   let next = new Uint8Array(end + 1);
-  // Entering a token that may match nothing enters the one behind it as well.
+  // Activates a state. If its token can match the empty string, the next state is activated too.
   const enter = (set: Uint8Array, at: number): void => {
     set[at] = 1;
     while (at < end && (pattern[at]!.kind === 'star' || pattern[at]!.kind === 'segments')) set[++at] = 1;
@@ -187,7 +195,7 @@ function matches(pattern: readonly Token[], path: string): boolean {
         case 'star':
           if (code !== SLASH) enter(next, at);
           break;
-        case 'segments': // inside a segment it only waits for the slash
+        case 'segments': // only a slash can end the skipped segments
           next[at] = 1;
           if (code === SLASH) enter(next, at + 1);
           break;

@@ -1,15 +1,15 @@
 /**
- * The health of a tree from its leaves: agents into clusters into sectors into one mesh. Owns counts and states of every node,
- * kept up with each change in one walk to the root; what to do about them is the caller's. A node without present agents has
- * no state and does not count for its parent.
+ * Aggregates health up a tree, such as from agents to clusters to sectors to the whole mesh. Each change of an agent updates the
+ * counts and states of its ancestors in one walk to the root. A node with no agents present has no state and does not affect its
+ * parent.
  */
 import { assert } from '../kernel/index.ts';
 
-/** From good to bad. Quarantined is the worst: what is offline does no harm. */
+/** Ordered from best to worst. `quarantined` is worse than `offline`, because an offline agent does no harm. */
 export const HEALTH_STATES = ['active', 'degraded', 'offline', 'quarantined'] as const;
 export type Health = (typeof HEALTH_STATES)[number];
 
-/** The state that so many of a thousand children do not exceed: 1000 is the worst child, 500 the median. */
+/** A node's state is this quantile, in thousandths, of its children's states: 1000 selects the worst child and 500 the median. */
 export interface RollupRule {
   readonly permille: number;
 }
@@ -32,13 +32,15 @@ const ABSENT = 255;
 
 export class HealthRollup {
   readonly #parent: Int32Array;
-  readonly #permille: Int32Array; // by node; -1 for a leaf
+  readonly #permille: Int32Array; // each node's quantile, or -1 for a leaf
   readonly #state: Uint8Array;
-  readonly #children: Int32Array; // by node and state
-  readonly #leaves: Int32Array; // by node and state: agents anywhere below
+  readonly #children: Int32Array; // the number of direct children, by node and state
+  readonly #leaves: Int32Array; // the number of agents in the subtree, by node and state
 
-  /** `parent[node]` is -1 for the root and else greater than the node; a node without children is an agent. `rules[h]` is for nodes whose
-   *  longest way down to an agent has h + 1 steps. All agents are absent at first. */
+  /**
+   * `parent[node]` must be greater than `node`, or -1 for the root. Leaves are agents, and all are absent at first. `rules[h]`
+   * applies to the nodes at height h + 1.
+   */
   constructor(parent: ArrayLike<number>, rules: readonly RollupRule[]) {
     const size = parent.length;
     this.#parent = Int32Array.from(parent);
@@ -67,17 +69,19 @@ export class HealthRollup {
     return nameOf(this.#state[node]!);
   }
 
-  /** Of the present agents below, or of the agent itself. */
+  /** Counts the agents in the node's subtree by state. For a leaf, that is the agent itself. */
   agents(node: number): HealthCounts {
     return countsAt(this.#leaves, node);
   }
 
-  /** Of the children that have a state. */
+  /** Counts the node's direct children by state, ignoring those without one. */
   children(node: number): HealthCounts {
     return countsAt(this.#children, node);
   }
 
-  /** null: the agent left. Returns what changed, from the agent up; O(depth). */
+  /**
+   * Sets an agent's health, or removes the agent if `health` is null. Returns the state changes from the agent upwards. O(depth).
+   */
   set(agent: number, health: Health | null): readonly HealthChange[] {
     if (this.#permille[agent] !== -1) assert(false, `node ${agent} has children: its state follows from theirs`);
     const to = health === null ? ABSENT : HEALTH_STATES.indexOf(health);

@@ -1,15 +1,16 @@
 /**
- * Static schedules of a DAG on P heterogeneous processors with communication costs: HEFT with insertion (and without,
- * as the baseline it is measured against). Returns a plan as data; it runs nothing.
- * Costs are non-negative; `Infinity` says that a processor cannot run the task. Deterministic: ties go to the smaller
- * task index, then the smaller processor. Only + - * / on floats, so that every engine gives the same plan.
- * Source: Topcuoglu, Hariri, Wu, IEEE TPDS 13(3), 2002.
+ * Static scheduling of a task DAG on heterogeneous processors with communication costs, by the HEFT algorithm (Topcuoglu, Hariri
+ * and Wu, IEEE TPDS 13(3), 2002). Insertion into idle gaps can be turned off to get a baseline. The result is a plan; nothing is
+ * run.
+ *
+ * Costs are non-negative, and `Infinity` means that a processor cannot run the task. Ties go to the smaller task index, then the
+ * smaller processor. Only basic floating-point arithmetic is used, so every JavaScript engine produces the same plan.
  */
 import { assert } from '../kernel/index.ts';
 import type { Dag } from './dag.ts';
 
 export interface ScheduleProblem {
-  /** Edge weights are the time to hand a result to another processor; on the same one it is free. */
+  /** An edge's weight is the time to transfer a result to another processor. A transfer on the same processor is free. */
   readonly dag: Dag;
   readonly processors: number;
   /** Run time of task i on processor p at [i * processors + p]. */
@@ -26,14 +27,14 @@ export interface Schedule {
 }
 
 export interface Bounds {
-  /** Longest chain, each task on its fastest processor, communication free: nothing ends earlier. */
+  /** The longest dependency chain, with each task on its fastest processor and free communication. No schedule is shorter. */
   readonly criticalPath: readonly number[];
   readonly criticalLength: number;
-  /** All work on the fastest processors divided by their number. */
+  /** The sum of each task's lowest cost, divided by the number of processors. */
   readonly area: number;
-  /** max(criticalLength, area). */
+  /** The lower bound on the makespan: the larger of `criticalLength` and `area`. */
   readonly lower: number;
-  /** All tasks on the one processor that does them soonest; Infinity when none can run them all. */
+  /** The best total time on a single processor, or Infinity if no processor can run every task. */
   readonly sequential: number;
 }
 
@@ -56,7 +57,10 @@ function meanCosts({ dag, processors, cost }: ScheduleProblem): Float64Array {
   return mean;
 }
 
-/** Length of the longest way to the end, own mean cost and communication included. O(tasks x processors + edges). */
+/**
+ * Each task's upward rank: the longest path from it to an exit, including its own mean cost and communication. O(tasks x
+ * processors + edges).
+ */
 export function upwardRanks(problem: ScheduleProblem): Float64Array {
   return upward(problem.dag, meanCosts(problem));
 }
@@ -75,7 +79,10 @@ function upward(dag: Dag, mean: Float64Array): Float64Array {
   return rank;
 }
 
-/** Largest rank first. With costs of 0 a task may tie with what it needs: depth keeps needs first, then the index decides. */
+/**
+ * Sorts tasks by descending rank. With zero costs a task can tie with its dependency, so ties are broken by depth and then by
+ * index.
+ */
 function byRank(dag: Dag, rank: Float64Array): Int32Array {
   const order = new Int32Array(dag.size);
   for (let i = 0; i < dag.size; i++) order[i] = i;
@@ -83,8 +90,8 @@ function byRank(dag: Dag, rank: Float64Array): Int32Array {
 }
 
 /**
- * The plan while it grows: per processor the idle gaps in order of time, the last one open-ended. Gaps instead of
- * intervals because a tight plan has few of them.
+ * A schedule under construction. For each processor it stores the idle gaps in time order, the last one unbounded. Gaps are
+ * stored instead of busy intervals because a tight schedule has few of them.
  */
 class Placement {
   readonly start: Float64Array;
@@ -95,7 +102,7 @@ class Placement {
   readonly #insertion: boolean;
   readonly #gapStart: number[][] = [];
   readonly #gapEnd: number[][] = [];
-  readonly #local: Float64Array; // latest finish of a predecessor on that processor
+  readonly #local: Float64Array; // by processor: the latest finish of a predecessor that ran on it
 
   constructor(problem: ScheduleProblem, insertion: boolean) {
     const { dag, processors } = problem;
@@ -111,12 +118,12 @@ class Placement {
     }
   }
 
-  /** Puts the task where it finishes first. All its predecessors must have been placed. */
+  /** Places the task on the processor where it finishes earliest. All its predecessors must have been placed. */
   place(i: number): void {
     const { dag, processors, cost } = this.#problem;
     const local = this.#local.fill(0);
-    // The latest arrival from elsewhere depends on the processor asked about only if that one is the sender:
-    // the best arrival and the best from any other sender answer for all processors at once.
+    // Track the latest arrival of an input (`remote`, sent by `remoteFrom`) and the latest from any other processor
+    // (`remoteElse`). These two give the arrival time of remote inputs for every candidate processor.
     let remote = 0;
     let remoteFrom = -1;
     let remoteElse = 0;
@@ -140,7 +147,7 @@ class Placement {
     for (let p = 0; p < processors; p++) {
       const c = cost[i * processors + p]!;
       const ready = Math.max(local[p]!, p === remoteFrom ? remoteElse : remote);
-      if (ready + c >= best) continue; // also where it cannot run
+      if (ready + c >= best) continue; // also skips processors that cannot run the task
       const gap = this.#gapFor(p, ready, c);
       const finish = Math.max(this.#gapStart[p]![gap]!, ready) + c;
       if (finish < best) {
@@ -162,7 +169,7 @@ class Placement {
     this.#take(bestProcessor, bestGap, start, best);
   }
 
-  /** First gap of processor p that holds `c` from `ready` on. */
+  /** The index of the first gap on processor `p` that fits a task of duration `c` starting at or after `ready`. */
   #gapFor(p: number, ready: number, c: number): number {
     const starts = this.#gapStart[p]!;
     const ends = this.#gapEnd[p]!;
@@ -199,7 +206,7 @@ class Placement {
   }
 }
 
-/** Heterogeneous Earliest Finish Time. O(edges + tasks x processors x gaps looked at). */
+/** Heterogeneous Earliest Finish Time. O(edges + tasks x processors x gaps examined). */
 export function heft(problem: ScheduleProblem, options: { readonly insertion: boolean } = { insertion: true }): Schedule {
   const order = byRank(problem.dag, upwardRanks(problem));
   const placement = new Placement(problem, options.insertion);
@@ -207,7 +214,7 @@ export function heft(problem: ScheduleProblem, options: { readonly insertion: bo
   return placement.done(order);
 }
 
-/** What no schedule of this problem can beat, and what one processor would need. */
+/** Computes lower bounds on the makespan of any schedule, and the best time on a single processor. */
 export function bounds(problem: ScheduleProblem): Bounds {
   const { dag, processors, cost } = problem;
   const least = new Float64Array(dag.size).fill(Infinity);

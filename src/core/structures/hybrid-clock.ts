@@ -1,23 +1,26 @@
 /**
- * A hybrid logical clock: stamps that never contradict cause and effect and stay close to real time. Owns the clock's state; time
- * comes in. A stamp from too far ahead is *held* by the caller until real time comes near, never refused: a refusal that depends
- * on local time would let replicas differ for ever. A stamp of the past is always taken.
- * After a restart it hears again what was stamped before: what is not stored was never shown to anybody, so its stamp may come again.
- * Source: Kulkarni et al., Logical Physical Clocks, 2014.
+ * A hybrid logical clock (Kulkarni et al., Logical Physical Clocks, 2014), whose timestamps respect causality and stay close to
+ * wall-clock time. The caller passes in the time.
+ *
+ * The caller defers a timestamp from too far in the future until real time catches up. Rejecting it instead would depend on the
+ * local clock, and replicas could diverge permanently. Timestamps in the past are always accepted.
+ *
+ * After a restart, the caller replays the stored timestamps through `receive`. An unstored timestamp was never published, so
+ * reusing it is safe.
  */
 import { assert } from '../kernel/index.ts';
 
 export interface HybridStamp {
-  /** 48 bits. */
+  /** The physical component, in ms since the Unix epoch. 48 bits. */
   readonly ms: number;
-  /** 16 bits. */
+  /** The logical counter within one millisecond. 16 bits. */
   readonly count: number;
 }
 
 const COUNT_MAX = 65_535;
 const MS_MAX = 281_474_976_710_655;
 
-/** Order of stamps; equal ones are told apart by their authors. */
+/** Compares two timestamps. Callers break ties by author. */
 export function compareStamps(a: HybridStamp, b: HybridStamp): number {
   return a.ms - b.ms || a.count - b.count;
 }
@@ -34,7 +37,7 @@ export class HybridClock {
     return this.#last;
   }
 
-  /** For an operation of one's own: greater than all that was stamped or received before. */
+  /** Returns the timestamp for a local operation. It is greater than every timestamp issued or received before. */
   stamp(now: number): HybridStamp {
     const next = this.#next(now);
     assert(next.ms <= MS_MAX, `a stamp at ${next.ms} does not fit 48 bits`);
@@ -42,7 +45,10 @@ export class HybridClock {
     return next;
   }
 
-  /** 0 = taken in: the next stamp is greater. Else nothing changed; hold it for so many ms and count it against its author. */
+  /**
+   * Merges a remote timestamp and returns 0. If it is too far ahead, changes nothing and returns the number of ms for which the
+   * caller should defer it. The caller should also record the clock skew against its author.
+   */
   receive(stamp: HybridStamp, now: number): number {
     if (stamp.ms > now + this.#aheadMsMax) return stamp.ms - now - this.#aheadMsMax;
     if (compareStamps(stamp, this.#last) > 0) this.#last = stamp;

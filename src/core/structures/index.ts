@@ -1,4 +1,4 @@
-/** Pure algorithms and machines: no domain words, no time of their own. */
+/** Deterministic algorithms and data structures without domain knowledge. None reads a clock; callers pass in the time. */
 export { type Coverage, coverageShares, shapleyValues, type Worth } from './credit.ts';
 export { buildDag, type Dag, dagOfNeeds, type DagResult, type NamedDag, type NameProblem } from './dag.ts';
 export { bounds, type Bounds, heft, type Schedule, type ScheduleProblem, upwardRanks } from './heft.ts';

@@ -1,24 +1,26 @@
 /**
- * Remembers keys for a while in a fixed piece of memory: 64 bits of a keyed hash and the time until which they count. For
- * "was this done already?" at a hundred thousand questions a second, where a `Map` of strings takes ten times the memory and
- * its eviction forty times the time. Never grows, never allocates after construction, never forgets a key that still counts:
- * when it holds as many as it may, it says `full`, and whoever asked pushes back.
+ * A fixed-size set of keys with expiry times, for deduplication at about 100,000 lookups a second. It stores a 64-bit keyed hash
+ * of each key. A `Map` of strings would take ten times the memory, and forty times as long to evict. The table never allocates
+ * after construction and never evicts an unexpired key. When it is full, `add` returns `full` and the caller applies
+ * backpressure.
  *
- * Open addressing with linear probing; a sweep passes a few slots at every `add` and removes what has expired by shifting
- * back (Knuth, TAOCP 3, 6.4, algorithm R), so there are no tombstones. The keyed hash is HalfSipHash-2-4 (Aumasson and Bernstein, 2012): who
- * does not know the secret can neither fill one stretch of the table nor find two keys that count as one. By chance, one of
- * n keys is mistaken for another with n / 2^64: at 3 million keys and 100,000 new ones a second, once in two years.
+ * It uses open addressing with linear probing. Each `add` sweeps a few slots and removes expired keys by backward-shift deletion
+ * (Knuth, TAOCP 3, 6.4, algorithm R), so there are no tombstones. The hash is HalfSipHash-2-4 (Aumasson and Bernstein, 2012), so
+ * an attacker without the secret can cause neither clustering nor collisions. A new key collides by chance with probability n /
+ * 2^64, which is once in two years at 3 million keys and 100,000 new keys a second.
  */
 import { assert } from '../kernel/index.ts';
 
-/** Each slot is four words of 32 bits: hash low, hash high, expiry low, expiry high; an expiry of 0 is an empty slot. */
+/** Each slot has four 32-bit words: hash low, hash high, expiry low and expiry high. An expiry of 0 marks an empty slot. */
 const WORDS = 4;
-const LOAD = 0.75; // probes stay below 3 on average; 3,145,728 keys fill 67 MB
-const SWEEP_EACH = 8; // slots passed at an `add`: what has expired is gone after slots / 8 of them
-const SWEEP_FULL = 1024; // slots passed where there is no room: about a microsecond for each refusal
+const LOAD = 0.75; // maximum load factor: under 3 probes on average; 3,145,728 keys take 67 MB
+const SWEEP_EACH = 8; // slots swept by each `add`, so a full pass takes slots / 8 calls
+const SWEEP_FULL = 1024; // slots swept when the table is full, about a microsecond of work
 const CAPACITY_MAX = 50_331_648; // 1 GiB
 
-/** `known`: it was added before and still counts; `full`: not added, there is no room until something expires. */
+/**
+ * `known`: the key is present and unexpired. `full`: the key was not added, because the table has no space until a key expires.
+ */
 export type Added = 'added' | 'known' | 'full';
 
 export class KeyTable {
@@ -29,7 +31,7 @@ export class KeyTable {
   #cursor = 0;
   #size = 0;
 
-  /** Holds `capacity` keys at once; takes 16 bytes for each of the next power of two above a third more. */
+  /** Allocates space for `capacity` keys. The number of 16-byte slots is 4/3 of `capacity`, rounded up to a power of two. */
   constructor(capacity: number) {
     assert(
       Number.isInteger(capacity) && capacity > 0 && capacity <= CAPACITY_MAX,
@@ -43,18 +45,18 @@ export class KeyTable {
     this.bytes = this.#words.byteLength;
   }
 
-  /** Keys held, those that have expired and were not yet passed by the sweep included. */
+  /** The number of stored keys, including expired ones that have not been swept yet. */
   get size(): number {
     return this.#size;
   }
 
-  /** `low` and `high` as `hashKey` gives them. */
+  /** Whether the key is present and unexpired. `low` and `high` are the halves of its `hashKey`. */
   has(low: number, high: number, now: number): boolean {
     const at = this.#find(low, high);
     return at >= 0 && this.#expiry(at) > now;
   }
 
-  /** Remembers a key while `now < expiresAt` (an integer in 1..2^53 - 1). A key that still counts keeps its expiry. */
+  /** Stores a key until `expiresAt`, an integer from 1 to 2^53 - 1. A key that is present and unexpired keeps its expiry. */
   add(low: number, high: number, expiresAt: number, now: number): Added {
     this.#sweep(now);
     let at = this.#find(low, high);
@@ -72,7 +74,7 @@ export class KeyTable {
     return 'added';
   }
 
-  /** The slot of the key, or the complement of the empty slot where it belongs. */
+  /** Returns the key's slot. If the key is absent, returns the bitwise complement of the empty slot where it belongs. */
   #find(low: number, high: number): number {
     const words = this.#words;
     for (let at = low & this.#mask; ; at = (at + 1) & this.#mask) {
@@ -93,17 +95,17 @@ export class KeyTable {
   #sweep(now: number): void {
     for (let passed = 0; passed < SWEEP_EACH || (this.#size >= this.capacity && passed < SWEEP_FULL); passed++) {
       if (!this.#isEmpty(this.#cursor) && this.#expiry(this.#cursor) <= now) this.#remove(this.#cursor);
-      else this.#cursor = (this.#cursor + 1) & this.#mask; // else what moved into the slot is looked at next
+      else this.#cursor = (this.#cursor + 1) & this.#mask; // a removal keeps the cursor, to check the key that shifted in
     }
   }
 
-  /** Closes the gap: whatever follows and was displaced past it moves back. */
+  /** Backward-shift deletion: moves later keys of the probe sequence into the emptied slot. */
   #remove(gap: number): void {
     const words = this.#words;
     const mask = this.#mask;
     for (let at = (gap + 1) & mask; !this.#isEmpty(at); at = (at + 1) & mask) {
       const home = words[at * WORDS]! & mask;
-      if (((at - home) & mask) < ((at - gap) & mask)) continue; // it would come before its home
+      if (((at - home) & mask) < ((at - gap) & mask)) continue; // the key cannot move before its preferred slot
       for (let i = 0; i < WORDS; i++) words[gap * WORDS + i] = words[at * WORDS + i]!;
       gap = at;
     }
@@ -112,7 +114,9 @@ export class KeyTable {
   }
 }
 
-/** Two words of 32 bits, drawn once by whoever owns a table; may be kept, must not be known to its peers. */
+/**
+ * The hash key: two random 32-bit words that the table's owner generates once. It may be persisted but must be kept from peers.
+ */
 export type KeySecret = readonly [number, number];
 
 /** HalfSipHash-2-4 of the UTF-16 code units of a text (little endian): 64 bits into `out[0]` (low) and `out[1]` (high). */
@@ -122,7 +126,8 @@ export function hashKey([k0, k1]: KeySecret, text: string, out: Int32Array): voi
   let v2 = k0 ^ 0x6c796765;
   let v3 = k1 ^ 0x74656462;
   const pairs = text.length >> 1;
-  // Two code units a word; then the odd one with the length; then two words of output, four rounds each.
+  // Each round of the loop absorbs two code units. The next absorbs any odd code unit with the length, and the last two produce
+  // the output words with four SipRounds each.
   for (let i = 0; i <= pairs + 2; i++) {
     let word = 0;
     let rounds = 2;

@@ -1,15 +1,16 @@
 /**
- * A map that grows a little at a time. One of the engine copies all of its entries when it is full, and whoever adds that one entry waits:
- * 2 ms at 16,384 entries, 20 ms at 131,072. Here the entries are in many small maps, of which one is split whenever some dozens came.
- * Source: Litwin, Linear Hashing: A New Tool for File and Table Addressing, 1980.
+ * A map that grows incrementally to avoid latency spikes. A built-in `Map` rehashes all entries when it is full, which blocks one
+ * insertion for 2 ms at 16,384 entries and for 20 ms at 131,072. This map spreads its entries over many small `Map`s, and splits
+ * one of them after every few dozen insertions (Litwin, Linear Hashing: A New Tool for File and Table Addressing, 1980).
  *
- *   buckets   0 1 2 3 4 5        Bucket 0 and 1 were split into 0, 4 and 1, 5; next is 2. When 3 was split there are eight, and 0 is next.
+ * For example, with six buckets, bucket 0 has been split into 0 and 4, and bucket 1 into 1 and 5. Bucket 2 is next. After bucket
+ * 3 there are eight, and the next round of splits starts at bucket 0.
  */
-const ENTRIES = 64; // of a bucket on average: split in less than 0.1 ms, whatever the keys
+const ENTRIES = 64; // the average bucket size; splitting a bucket takes under 0.1 ms
 
 export class LargeMap<K extends string | number, V> {
   readonly #buckets: Map<K, V>[] = [new Map()];
-  /** Buckets when this round of splits began: a power of two. */
+  /** The number of buckets at the start of the current round of splits. Always a power of two. */
   #round = 1;
   #size = 0;
   #turn = 0;
@@ -40,7 +41,7 @@ export class LargeMap<K extends string | number, V> {
     return had;
   }
 
-  /** Takes out an entry, any of them; none waits for ever, whatever is added meanwhile. */
+  /** Removes and returns an arbitrary entry. Every entry is eventually returned, even if others are added in the meantime. */
   take(): readonly [K, V] | undefined {
     if (this.#size === 0) return undefined;
     for (; ; this.#turn += 1) {
@@ -52,7 +53,9 @@ export class LargeMap<K extends string | number, V> {
     }
   }
 
-  /** In no order; what is added meanwhile may come too, and some may come twice. */
+  /**
+   * Iterates in no particular order. If entries are added during the iteration, they may be included, and some keys may repeat.
+   */
   *keys(): Generator<K, void> {
     for (const bucket of this.#buckets) yield* bucket.keys();
   }
@@ -76,7 +79,7 @@ export class LargeMap<K extends string | number, V> {
   }
 }
 
-/** FNV-1a, or of a number the finalizer of MurmurHash3 over both halves. */
+/** Hashes a string with FNV-1a, or combines both halves of a number, and then applies the MurmurHash3 finalizer. */
 function hashOf(key: string | number): number {
   let hash = 0x811c9dc5;
   if (typeof key === 'string') {

@@ -1,28 +1,32 @@
 /**
- * Where to draw the nodes of a graph so that its edges run one way and seldom cross: a layer for each length of the longest
- * path to a node, and an order inside each layer found by barycentre sweeps, of which the one with the fewest crossings is kept.
- * It gives places on a grid and knows nothing of pixels. Source: Sugiyama, Tagawa, Toda, Methods for Visual Understanding of
- * Hierarchical System Structures, 1981; without virtual nodes, so edges over several layers do not count as crossings.
+ * Layered layout of a DAG, for drawing it with edges in one direction and few crossings. A node's layer is its depth. Barycentre
+ * sweeps order the nodes in each layer, and the order with the fewest crossings is kept. The result is grid positions, not
+ * pixels.
+ *
+ * This is the method of Sugiyama, Tagawa and Toda (Methods for Visual Understanding of Hierarchical System Structures, 1981)
+ * without dummy nodes, so crossings of edges that span several layers are not counted.
  */
 import type { Dag } from './dag.ts';
 
 export interface Layered {
   readonly layers: number;
-  /** Nodes in the fullest layer. */
+  /** The number of nodes in the largest layer. */
   readonly rows: number;
-  /** Of each node. */
+  /** The layer of each node. */
   readonly layer: Int32Array;
-  /** Of each node: its place in its layer, from 0. */
+  /** The position of each node within its layer, from 0. */
   readonly row: Int32Array;
-  /** Of each layer: how many nodes it has. */
+  /** The number of nodes in each layer. */
   readonly sizes: Int32Array;
-  /** Between neighbouring layers. */
+  /** The number of edge crossings between adjacent layers. */
   readonly crossings: number;
 }
 
-const SWEEPS = 6; // there and back three times; later sweeps rarely change anything
+const SWEEPS = 6; // three forward and three backward; more rarely change anything
 
-/** Deterministic: nodes begin in the order of their numbers, ties keep their order. O(sweeps x edges x log edges). */
+/**
+ * Computes the layout deterministically: nodes start in numeric order, and ties keep their order. O(sweeps x edges x log edges).
+ */
 export function layered(dag: Dag): Layered {
   const { size, depth } = dag;
   let layers = 0;
@@ -59,7 +63,10 @@ export function layered(dag: Dag): Layered {
   };
 }
 
-/** Mean place of the neighbours on one side, as distance from the middle of their layer; its own place when it has none. */
+/**
+ * The mean position of the node's predecessors (or successors), each measured from the middle of its layer. A node without any
+ * keeps its own position.
+ */
 function barycentre(dag: Dag, node: number, forward: boolean, members: readonly number[][], row: Int32Array): number {
   const start = forward ? dag.predecessorStart : dag.successorStart;
   const neighbour = forward ? dag.predecessor : dag.successor;
@@ -71,7 +78,7 @@ function barycentre(dag: Dag, node: number, forward: boolean, members: readonly 
   return sum / (to - from);
 }
 
-/** Pairs of edges between neighbouring layers that cross, counted with a Fenwick tree over the rows on the right. */
+/** Counts the edge crossings between adjacent layers, using a Fenwick tree over the rows of the later layer. */
 function crossingsOf(dag: Dag, members: readonly number[][], row: Int32Array): number {
   let total = 0;
   for (let at = 0; at + 1 < members.length; at++) {

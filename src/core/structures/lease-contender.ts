@@ -1,21 +1,22 @@
 /**
- * One host that wants a lease which lives in a register with compare-and-set, among hosts whose clocks agree on nothing but, within
- * some ppm, the length of a second. Owns when to write and what; it neither reads nor writes. The caller reads the register, says
- * what it saw, asks what to do, writes against the revision that it read, and says whether that succeeded.
+ * The logic of one host that competes for a lease in a compare-and-swap store. Clocks need not be synchronized, only run at
+ * nearly the same rate. The class does no I/O. The caller reads the record and passes it to `see`, calls `next` to learn what to
+ * write, writes it against the revision that it read, and calls `wrote` on success.
  *
- * No time stands in the record. A holder counts from *before* it asked for the write; a contender counts from when it *saw* the
- * record last change, ttl and grace long. So the holder has stopped before anybody else begins, if grace covers the drift:
+ * The record has no timestamp. The holder measures the TTL from *before* it requested the write. A contender waits for the TTL
+ * plus a grace period from when it *saw* the record last change. So the holder stops before another host starts, provided that
+ * the grace period covers the clock drift:
  *
- *   holder      ask ── ttl ───────────────▶ stops
- *   contender        sees ── ttl ── grace ────▶ may take
+ *   holder      requests write ── ttl ──────▶ stops
+ *   contender             sees it ── ttl ── grace ──────▶ may acquire
  */
 import { assert } from '../kernel/index.ts';
 
 export interface SharedLease {
   readonly holder: string | null;
-  /** Grows with every new holder, never falls, stays when it is given back. */
+  /** The fencing token. It increases with every acquisition and is kept when the lease is released. */
   readonly token: number;
-  /** Grows with every renewal, so that a renewed record differs. */
+  /** Increases with every renewal, so that contenders see the record change. */
   readonly beat: number;
   readonly ttlMs: number;
 }
@@ -28,7 +29,7 @@ export class LeaseContender {
   readonly #graceMs: number;
   #seen: SharedLease | null = null;
   #seenAt = 0;
-  #heldUntil = 0; // by my clock; only while #seen is mine
+  #heldUntil = 0; // on the local clock; meaningful only while #seen names this host
   #asked: { readonly record: SharedLease; readonly at: number } | null = null;
 
   constructor(me: string, ttlMs: number, graceMs: number) {
@@ -38,17 +39,20 @@ export class LeaseContender {
     this.#graceMs = graceMs;
   }
 
-  /** What a read gave; null: there is no record yet. */
+  /** Reports the result of a read. `record` is null if none exists yet. */
   see(record: SharedLease | null, now: number): void {
     if (record === null || (this.#seen !== null && same(record, this.#seen))) return;
-    // An older record can arrive late from a follower; it is no news.
+    // Ignore a stale record, which a lagging replica of the store can return.
     if (this.#seen !== null && isBefore(record, this.#seen)) return;
     if (record.holder !== this.#me || record.token !== this.#seen?.token) this.#heldUntil = 0;
     this.#seen = record;
     this.#seenAt = now;
   }
 
-  /** Renews after a third of the time, so that two attempts may fail. */
+  /**
+   * Returns the record to write or the time to wait. A holder renews after a third of the TTL, which leaves time for two failed
+   * attempts.
+   */
   next(now: number): LeaseStep {
     const { holder, token, beat, ttlMs } = this.#seen ?? { holder: null, token: 0, beat: 0, ttlMs: 0 };
     if (this.token(now) !== null) {
@@ -61,28 +65,31 @@ export class LeaseContender {
     return this.#ask({ holder: this.#me, token: token + 1, beat: 0, ttlMs: this.#ttlMs }, now);
   }
 
-  /** Gives it back: what to write; it is not held from now on, whether that succeeds or not. null when it was not held. */
+  /**
+   * Stops holding the lease and returns the record that releases it, or null if it was not held. The lease ends locally even if
+   * that write fails.
+   */
   release(now: number): SharedLease | null {
     return this.#stop(now, null);
   }
 
-  /** The same, but nobody else may come before that one did: it writes at once, under its own token. */
+  /** Like `release`, but reserves the lease for `to`, which can acquire it at once under a new token. */
   handOver(to: string, now: number): SharedLease | null {
     return this.#stop(now, to);
   }
 
-  /** The write of `next` succeeded against the revision that was read. */
+  /** Reports that the write requested by `next` has succeeded. */
   wrote(record: SharedLease, now: number): void {
     assert(this.#asked !== null && same(record, this.#asked.record), 'a write succeeded that was not asked for');
     const { at } = this.#asked;
     this.#asked = null;
-    if (this.#seen !== null && isBefore(record, this.#seen)) return; // somebody came after it already
+    if (this.#seen !== null && isBefore(record, this.#seen)) return; // a newer record has already been seen
     this.#seen = record;
     this.#seenAt = now;
     this.#heldUntil = at + this.#ttlMs;
   }
 
-  /** The fencing token while it is held by my clock, from then on null. */
+  /** Returns the fencing token while this host holds the lease according to its own clock, and otherwise null. */
   token(now: number): number | null {
     return this.#seen !== null && this.#seen.holder === this.#me && now < this.#heldUntil ? this.#seen.token : null;
   }

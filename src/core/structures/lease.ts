@@ -1,20 +1,23 @@
 /**
- * Leases with fencing tokens, as values: who holds, until when, under which number. Owns the rules; it stores nothing and asks
- * nobody. The record lives with one authority, whose clock (monotonic where it has one) is the only one used here: a room's
- * table, a scheduler. Where several hosts contend through a register, `lease-contender.ts` needs no common clock.
+ * Leases with fencing tokens, as pure functions on a record. One authority, such as an actor or a scheduler, stores the record
+ * and supplies all times from its own clock, preferably a monotonic one. For hosts that compete through the coordination store
+ * without a common clock, see `lease-contender.ts`.
  *
- *   acquire ──▶ held ──renew──▶ held          at expiresAt nobody holds; until expiresAt + graceMs only the last holder may
- *                │  └──handOver──▶ held by another, next token          acquire, so that the slow one surely stopped
- *                └──release──▶ free at once
+ *   acquire ──▶ held ──renew──▶ held
+ *                │  └──hand over──▶ held by another, with the next token
+ *                └──release──▶ free immediately
  *
- * A token is given once: it grows with every acquisition and hand-over and stays in the record when the lease is free. What
- * writes shows its token, and the resource refuses all below the highest that it saw (`Fence`).
- * Sources: Gray and Cheriton, Leases, 1989; Kleppmann, How to do distributed locking, 2016.
+ * A lease ends at `expiresAt`. For a further `graceMs`, only the last holder may acquire it, which gives a slow holder time to
+ * stop.
+ *
+ * The token increases with every acquisition and handover and is never reused. Writers present their token, and the protected
+ * resource rejects any below the highest that it has seen (`Fence`). See Gray and Cheriton, Leases, 1989, and Kleppmann, How to
+ * do distributed locking, 2016.
  */
 import { assert } from '../kernel/index.ts';
 
 export interface LeaseRecord {
-  /** null: free, given back. */
+  /** Null if the lease was released or never acquired. */
   readonly holder: string | null;
   readonly token: number;
   readonly expiresAt: number;
@@ -23,17 +26,17 @@ export interface LeaseRecord {
 export type LeaseChange =
   | { readonly ok: true; readonly record: LeaseRecord }
   | { readonly ok: false; readonly reason: 'held'; readonly holder: string; readonly retryAfterMs: number }
-  /** The caller is not the holder under this token, or not any more: it has to acquire before it writes. */
+  /** The caller does not hold the lease under this token, and must acquire it before writing. */
   | { readonly ok: false; readonly reason: 'expired' | 'not-holder'; readonly token: number; readonly agoMs: number };
 
 export const NO_LEASE: LeaseRecord = { holder: null, token: 0, expiresAt: 0 };
 
-/** Nobody from `expiresAt` on, exactly. */
+/** Returns the current holder, or null if the lease is free or `now` has reached `expiresAt`. */
 export function leaseHolder(record: LeaseRecord, now: number): string | null {
   return now < record.expiresAt ? record.holder : null;
 }
 
-/** For whoever holds it already: the same lease, renewed under a new token. */
+/** Acquires the lease under a new token. The current holder may acquire it again, and also gets a new token. */
 export function acquireLease(record: LeaseRecord, who: string, now: number, ttlMs: number, graceMs = 0): LeaseChange {
   const { holder, token, expiresAt } = record;
   if (holder !== null && holder !== who && now < expiresAt + graceMs)
@@ -41,14 +44,17 @@ export function acquireLease(record: LeaseRecord, who: string, now: number, ttlM
   return { ok: true, record: held(who, token + 1, now, ttlMs) };
 }
 
-/** Never makes it shorter. After its end it is refused, though nobody else may have come: something may have been decided since. */
+/**
+ * Extends the lease, and never shortens it. An expired lease cannot be renewed even if it is still free, because decisions may
+ * have relied on its expiry.
+ */
 export function renewLease(record: LeaseRecord, who: string, token: number, now: number, ttlMs: number): LeaseChange {
   const refused = refusal(record, who, token, now);
   if (refused !== null) return refused;
   return { ok: true, record: { ...record, expiresAt: Math.max(record.expiresAt, held(who, token, now, ttlMs).expiresAt) } };
 }
 
-/** Without a gap and without grace: the holder itself says that it stopped. */
+/** Transfers the lease to `to` immediately. No grace period is needed, because the holder confirms that it has stopped. */
 export function handOverLease(
   record: LeaseRecord,
   who: string,
@@ -64,7 +70,7 @@ export function releaseLease(record: LeaseRecord, who: string, token: number, no
   return refusal(record, who, token, now) ?? { ok: true, record: { holder: null, token, expiresAt: now } };
 }
 
-/** Kept by what is protected: admits the highest token that it saw and higher ones, never a lower one again. */
+/** The fencing check of a protected resource: rejects any token below the highest that it has seen. */
 export class Fence {
   #highest: number;
 

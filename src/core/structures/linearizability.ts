@@ -1,65 +1,83 @@
 /**
- * Judges a recorded history of concurrent operations: is there one order, in agreement with real time, in which a sequential
- * model gives every answer that was given? Owns the search, the memo and the report; it never runs the system, never reads a
- * clock and never guesses: a search that reaches its bound answers `unknown`, which is not `ok`.
+ * A linearizability checker. Given a history of concurrent operations, it searches for a sequential order that respects real time
+ * and in which a sequential model produces every recorded output. If the search exceeds its step limit, the verdict is `unknown`,
+ * which must not be treated as `ok`.
  *
- * The search is Wing and Gong's with Lowe's memo: take an operation that nobody had to precede, step the model, go on; back when
- * an operation returned that was not taken yet. What makes it fast:
- * - every key is searched for itself, all in turn with growing budgets, so that a cheap violation is found before a dear proof;
- * - states are interned and steps remembered, so that a step is two look-ups and no comparison of states;
- * - an operation that can change no state (a read) is taken as soon as it fits and never reconsidered: taking it earlier forbids
- *   nothing, so no order is lost.
- * The memo holds state and a 64-bit hash of the set taken. A collision could hide an order, so that a violation is certain up to
- * about n^2 / 2^65 for n remembered configurations (one in 18 million for 1,000,000 of them with one state); `ok` is certain.
- * Sources: Wing and Gong 1993; Lowe, Testing for Linearizability, 2017; Athalye, Porcupine.
+ * The algorithm is Wing and Gong's backtracking search with Lowe's memoization. It repeatedly linearizes an operation that has no
+ * pending predecessor, and backtracks when it reaches the return of an operation that is not linearized yet. Optimizations:
+ * - Partitions (keys) are searched separately, in rounds with growing budgets, so a cheap violation is found early.
+ * - States are interned and model steps are cached, so a step costs two lookups.
+ * - A read is linearized as soon as it fits and is never reconsidered. It changes no state, so this excludes no order.
+ *
+ * The memo stores the state and a 64-bit hash of the set of linearized operations. A collision could hide a valid order, so a
+ * violation is false with a probability of about n^2 / 2^65 for n memoized configurations (one in 18 million for 1,000,000 with
+ * the same state). `ok` is always correct.
+ *
+ * See Wing and Gong, 1993; Lowe, Testing for Linearizability, 2017; and Athalye's Porcupine.
  */
 import { assert, type Random, seededRandom } from '../kernel/index.ts';
 
 export interface Operation<Input, Output> {
   readonly client: number | string;
   readonly input: Input;
-  /** Any clock or position of one history. An operation precedes another when it returned before the other was called. */
+  /**
+   * A time or position on any scale that the whole history shares. An operation precedes another if it returned before the other
+   * was called.
+   */
   readonly calledAt: number;
-  /** null: it never answered, so it may take effect at any time from its call on, or never. */
+  /** Null if the operation never returned. It may then take effect at any time after its call, or never. */
   readonly returned: { readonly at: number; readonly output: Output } | null;
 }
 
-/** What one object does when operations come one by one. Pure; states are values that are never changed. */
+/** The sequential specification of the object under test. Its methods must be pure and its states immutable. */
 export interface SequentialModel<State, Input, Output> {
   readonly initial: State;
-  /** The state after `input` answered `output` (null: the answer is not known); undefined when it cannot have answered that. */
+  /**
+   * Returns the state after `input` produced `output`, or undefined if that output is impossible. `output` is null if it is
+   * unknown.
+   */
   step(state: State, input: Input, output: Output | null): State | undefined;
-  /** Equal for equal states only. */
+  /** A key that is equal only for equal states. */
   identity(state: State): string | number;
-  /** True only of what changes no state whatever it finds: a read, a compare-and-set that was refused. Not a write of an equal value. */
+  /**
+   * True only for an operation that changes no state in any situation, such as a read or a failed compare-and-set. Writing the
+   * current value again is not a read.
+   */
   isRead?(input: Input, output: Output): boolean;
-  /** Operations with different names never touch the same part. Without it the history is one part. */
+  /**
+   * Names the operation's partition. Operations in different partitions must be independent. By default the history is one
+   * partition.
+   */
   part?(input: Input): string;
 }
 
 export interface Violation<Input, Output> {
   readonly part: string;
-  /** Of this part, by call: the shortest beginning of its history that no order explains; what had not returned by then is open. */
+  /**
+   * The shortest non-linearizable prefix of this partition's history, in call order. Operations that return after its end appear
+   * as pending.
+   */
   readonly prefix: readonly Operation<Input, Output>[];
   /** The operation whose return ends the prefix. */
   readonly blocked: Operation<Input, Output>;
-  /** An order that explains everything that returned before, as far as it was known then, and the state that it leads to. */
+  /** A valid order for the history before that return. `state` is the identity of the state that it produces. */
   readonly explained: readonly Operation<Input, Output>[];
   readonly state: string | number;
-  /** The others of the prefix: called, and not needed in that order. */
+  /** The other operations of the prefix, which had been called but are not in that order. */
   readonly open: readonly Operation<Input, Output>[];
 }
 
 export type Linearizability<Input, Output> =
   | { readonly verdict: 'ok'; readonly steps: number; readonly orders: ReadonlyMap<string, readonly Operation<Input, Output>[]> }
   | { readonly verdict: 'violation'; readonly steps: number; readonly violation: Violation<Input, Output> }
-  /** The bound was reached; the parts named here were not decided, all others are linearizable. */
+  /** The step limit was reached. The listed partitions are undecided, and all others are linearizable. */
   | { readonly verdict: 'unknown'; readonly steps: number; readonly parts: readonly string[] };
 
-/** Steps of the model in one check: about half a second, and at most 100 MB of memo for what is dear. */
+/** The default limit on model steps in one check. It allows about half a second and at most 100 MB of memo. */
 export const STEPS_MAX = 4_000_000;
-const FIRST_BUDGET = 1_000; // of each part in the first turn; every further turn has four times as much
+const FIRST_BUDGET = 1_000; // steps per partition in the first round; each later round has four times as many
 
+/** Checks whether `history` is linearizable with respect to `model`, in at most about `stepsMax` model steps. */
 export function checkLinearizability<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   history: readonly Operation<Input, Output>[],
@@ -74,7 +92,7 @@ export function checkLinearizability<State, Input, Output>(
     if (part === undefined) parts.set(name, [operation]);
     else part.push(operation);
   }
-  const searches = new Map<string, Search<State, Input, Output>>(); // begun and not decided
+  const searches = new Map<string, Search<State, Input, Output>>(); // the searches that have started but are undecided
   const orders = new Map<string, readonly Operation<Input, Output>[]>();
   let steps = 0;
   for (let budget = FIRST_BUDGET; parts.size > 0 && steps < stepsMax; budget *= 4) {
@@ -88,14 +106,17 @@ export function checkLinearizability<State, Input, Output>(
       if (found === 'violation') return { verdict: 'violation', steps, violation: shortest(model, name, search, stepsMax) };
       orders.set(name, search.order());
       parts.delete(name);
-      searches.delete(name); // with its memo
+      searches.delete(name); // frees its memo
     }
   }
   if (parts.size > 0) return { verdict: 'unknown', steps, parts: [...parts.keys()] };
   return { verdict: 'ok', steps, orders };
 }
 
-/** The whole search got up to a return that no order reached; a beginning before it is explained. From there to the first that is not. */
+/**
+ * Shrinks a violation to the shortest non-linearizable prefix. It checks ever longer prefixes, starting at the return before the
+ * one that blocked the full search.
+ */
 function shortest<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   part: string,
@@ -103,7 +124,7 @@ function shortest<State, Input, Output>(
   stepsMax: number,
 ): Violation<Input, Output> {
   let explained = new Search<State, Input, Output>(model, []);
-  let last = search; // stands as a whole when it is too dear to shorten
+  let last = search; // the full history is reported if shrinking exceeds the step limit
   let left = stepsMax;
   for (const end of search.returnsFrom(search.blockedAt)) {
     const cut = new Search(model, search.before(end));
@@ -113,7 +134,7 @@ function shortest<State, Input, Output>(
     if (found === 'violation') last = cut;
     if (found !== 'ok') break;
   }
-  const prefix = last.operations; // what was explained before is its beginning, by number
+  const prefix = last.operations; // `explained` covers a prefix of these, so operation indexes agree
   const blocked = last.blocked();
   const taken = new Set(explained.taken());
   const open = prefix.filter((each, operation) => each !== blocked && !taken.has(operation));
@@ -122,22 +143,25 @@ function shortest<State, Input, Output>(
 
 const NONE = -1;
 
-/** One part. Entries are calls and returns in order of time, in a doubly linked list out of which taken operations are lifted. */
+/**
+ * A resumable search of one partition. Its *entries* are the calls and returns in time order, in a doubly linked list. *Taking*
+ * an operation linearizes it and unlinks its entries.
+ */
 class Search<State, Input, Output> {
-  /** By call. */
+  /** Sorted by call time. */
   readonly operations: readonly Operation<Input, Output>[];
   steps = 0;
-  /** The latest position at which it had to turn back: a return that no order reached. */
+  /** The latest entry at which the search had to backtrack, which is a return that no order could get past. */
   blockedAt: number = NONE;
 
   readonly #model: SequentialModel<State, Input, Output>;
-  readonly #operationAt: Int32Array; // entry 1.. -> operation; entry 0 is the head of the list
-  readonly #callOf: Int32Array; // operation -> entry
-  readonly #returnOf: Int32Array; // operation -> entry; NONE while open
+  readonly #operationAt: Int32Array; // entry index -> operation; entry 0 is the list head
+  readonly #callOf: Int32Array; // operation -> its call entry
+  readonly #returnOf: Int32Array; // operation -> its return entry, or NONE if it never returned
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #isRead: readonly boolean[];
-  readonly #low: Int32Array; // two random words for each operation: their sum over a set is its hash
+  readonly #low: Int32Array; // Zobrist-style hash: a set's hash is the sum of its operations' random low and high words
   readonly #high: Int32Array;
   readonly #states: State[] = [];
   readonly #idOf = new Map<string | number, number>();
@@ -150,7 +174,7 @@ class Search<State, Input, Output> {
   #state: number;
   #lowSum = 0;
   #highSum = 0;
-  #cursor: number = NONE; // NONE: a configuration was just entered
+  #cursor: number = NONE; // the next entry to examine, or NONE after entering a new configuration
 
   constructor(model: SequentialModel<State, Input, Output>, operations: readonly Operation<Input, Output>[]) {
     this.#model = model;
@@ -161,7 +185,7 @@ class Search<State, Input, Output> {
       times.push({ at: calledAt, operation, isReturn: false });
       if (returned !== null) times.push({ at: returned.at, operation, isReturn: true });
     });
-    // At one time calls come first: what touches counts as concurrent.
+    // At equal times calls sort before returns, so operations that touch count as concurrent.
     times.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn) || a.operation - b.operation);
     this.#operationAt = new Int32Array(times.length + 1).fill(NONE);
     this.#next = new Int32Array(times.length + 1);
@@ -186,7 +210,7 @@ class Search<State, Input, Output> {
     this.#state = this.#intern(model.initial);
   }
 
-  /** Goes on for so many steps at most. After `ok` or `violation` it must not be called again. */
+  /** Continues the search for at most `budget` steps. Must not be called again after it has returned `ok` or `violation`. */
   run(budget: number): 'ok' | 'violation' | 'unknown' {
     const until = this.steps + budget;
     while (this.steps < until) {
@@ -201,7 +225,8 @@ class Search<State, Input, Output> {
       const operation = this.#operationAt[entry]!;
       if (entry === this.#callOf[operation]) {
         const state = this.#step(operation);
-        // An open operation that changes nothing here need not happen here; a read that fits was taken.
+        // Skip a pending operation that would not change the state, since it need not happen at all. Reads that fit were taken
+        // above.
         const idle = state === this.#state && this.#returnOf[operation] === NONE;
         if (state === NONE || idle) this.#cursor = this.#next[entry]!;
         else this.#take(operation, state, false);
@@ -229,13 +254,13 @@ class Search<State, Input, Output> {
     return this.operations[this.#operationAt[this.blockedAt]!]!;
   }
 
-  /** Entries that are returns: the last one before this, then from this one on. */
+  /** The return entries from `entry` onwards, preceded by the last return before it. */
   returnsFrom(entry: number): readonly number[] {
     const returns = this.#returnOf.filter((each) => each !== NONE).toSorted();
     return [...returns.subarray(Math.max(0, returns.indexOf(entry) - 1))];
   }
 
-  /** The history up to this entry; what returns later is open in it. */
+  /** The history up to entry `end`. Operations that return later become pending. */
   before(end: number): readonly Operation<Input, Output>[] {
     const called = this.operations.filter((_, i) => this.#callOf[i]! < end);
     return called.map((operation, i) => (this.#returnOf[i]! > end ? { ...operation, returned: null } : operation));
@@ -249,7 +274,7 @@ class Search<State, Input, Output> {
       entry = this.#next[entry]!;
       if (this.#isRead[operation] !== true || this.#step(operation) === NONE) continue;
       this.#take(operation, this.#state, true);
-      entry = this.#next[0]!; // its return may have been what kept later calls out
+      entry = this.#next[0]!; // restart, because removing its return can make later calls eligible
     }
   }
 
@@ -268,7 +293,7 @@ class Search<State, Input, Output> {
     this.#cursor = NONE;
   }
 
-  /** Undoes down to the last choice and goes on behind it; false when there is none. */
+  /** Backtracks to the latest choice point and moves on to its next alternative. Returns false if none is left. */
   #back(): boolean {
     while (this.#taken.length > 0) {
       const operation = this.#taken.pop()!;
@@ -320,10 +345,10 @@ class Search<State, Input, Output> {
   }
 }
 
-/** Triples of 32-bit words with open addressing: as a map from two words to a third, or as a set of three. */
+/** An open-addressing hash table of 32-bit triples, used either as a map from (a, b) to c or as a set of (a, b, c). */
 class WordTable {
   readonly #isMap: boolean;
-  #words: Int32Array = new Int32Array(4 * 256); // a, b, c, used
+  #words: Int32Array = new Int32Array(4 * 256); // each slot has a, b, c and an in-use flag
   #mask = 255;
   #size = 0;
 
@@ -340,7 +365,7 @@ class WordTable {
     this.#insert(this.#find(a, b, 0), a, b, c);
   }
 
-  /** False when it is there already. */
+  /** Returns false if the triple is already present. */
   add(a: number, b: number, c: number): boolean {
     const at = this.#find(a, b, c);
     if (this.#words[at + 3] !== 0) return false;

@@ -1,11 +1,11 @@
 /**
- * A Merkle log: a root over a growing list of leaves, and short proofs that a leaf is in it or that one log continues another.
- * It keeps nothing but the peaks of the tree; complete inner nodes are handed out once, when their last leaf comes, and are read
- * back through a function, so that where they are stored is somebody else's matter. The hash is handed in and must answer with
- * bytes of its own. Sizes and indexes are safe integers. Source: RFC 6962, 2.1; RFC 9162, 2.1.3 and 2.1.4.
+ * An append-only Merkle log with inclusion and consistency proofs (RFC 6962, section 2.1; RFC 9162, sections 2.1.3 and 2.1.4).
+ * Only the *peaks*, the roots of the maximal complete subtrees, are kept in memory. Appending returns each inner node once it is
+ * complete. The caller stores these nodes and supplies a function to read them back. The caller's hash function must return a new
+ * array each time. Sizes and indexes are safe integers.
  *
- *   level 2          n(2,0)                     A log of six: the peaks are n(2,0) and n(1,2).
- *   level 1     n(1,0)    n(1,1)    n(1,2)      n(level, index) covers the leaves from index * 2^level on.
+ *   level 2          n(2,0)                     With six leaves, the peaks are n(2,0) and n(1,2).
+ *   level 1     n(1,0)    n(1,1)    n(1,2)      n(level, index) covers 2^level leaves from index * 2^level.
  *   leaves      0    1    2    3    4    5
  */
 import { assert, concat, equalBytes } from '../kernel/index.ts';
@@ -19,10 +19,10 @@ export function merkleLeaf(data: Uint8Array, hash: MerkleHash): Uint8Array {
   return hash(concat(LEAF, data));
 }
 
-/** The hash of each row of `width` bytes, one after the other. */
+/** Hashes each `width`-byte row of the input and returns the concatenated hashes. */
 export type MerkleHashEach = (rows: Uint8Array, width: number) => Uint8Array;
 
-let scratch = new Uint8Array(65); // one prefix and two SHA-256 values; every proof step would allocate it otherwise
+let scratch = new Uint8Array(65); // a prefix byte and two SHA-256 hashes; reused to avoid an allocation per node
 
 export function merkleNode(left: Uint8Array, right: Uint8Array, hash: MerkleHash): Uint8Array {
   const length = 1 + left.length + right.length;
@@ -38,14 +38,14 @@ export function emptyMerkleRoot(hash: MerkleHash): Uint8Array {
   return hash(new Uint8Array(0));
 }
 
-/** The growing end of a log: O(log n) memory, one node hash a leaf on average. */
+/** The state needed to append to a log. It uses O(log n) memory and computes one inner hash per leaf on average. */
 export class MerkleRange {
   readonly #hash: MerkleHash;
   #size: number;
   /** Roots of the complete subtrees that the log consists of, the largest first. */
   readonly #peaks: Uint8Array[];
 
-  /** Continues a log from its peaks, as `merklePeaks` reads them. */
+  /** Resumes a log of `size` leaves from its peaks, as returned by `merklePeaks`. */
   constructor(hash: MerkleHash, size = 0, peaks: readonly Uint8Array[] = []) {
     assert(peaks.length === peakCount(size), `a log of ${size} leaves has ${peakCount(size)} peaks, not ${peaks.length}`);
     this.#hash = hash;
@@ -57,7 +57,9 @@ export class MerkleRange {
     return this.#size;
   }
 
-  /** Answers the inner nodes that this leaf completes, from level 1 up: `node(level, floor(index / 2^level))` for this index. */
+  /**
+   * Appends a leaf hash. Returns the inner nodes that it completes, from level 1 upwards: n(level, floor(leaf index / 2^level)).
+   */
   append(leaf: Uint8Array): readonly Uint8Array[] {
     const completed: Uint8Array[] = [];
     let node = leaf;
@@ -71,15 +73,15 @@ export class MerkleRange {
   }
 
   /**
-   * Many leaves, one after the other, `width` bytes each: level by level, so that hashes of one level can be made at once. Answers
-   * the nodes that `append` would answer for each of them, in the same order.
+   * Appends many concatenated leaf hashes of `width` bytes each. It works level by level so that each level is hashed in one
+   * batch. Returns the concatenation of the nodes that `append` would have returned.
    */
   appendAll(leaves: Uint8Array, width: number, hashEach: MerkleHashEach): Uint8Array {
     const before = this.#size;
     const after = before + leaves.length / width;
     const completed = new Uint8Array((merkleNodesIn(after) - merkleNodesIn(before)) * width);
     const peaks: Uint8Array[] = [];
-    let row = leaves; // the new nodes of a level: those from `first` to `end`
+    let row = leaves; // the current level's new nodes, with the indexes from `first` to `end`
     let [first, end] = [before, after];
     for (let level = 1, leavesOfOne = 2; first < end; level++, leavesOfOne *= 2) {
       if (first % 2 === 1) {
@@ -113,10 +115,13 @@ export class MerkleRange {
   }
 }
 
-/** Reads a complete node; level 0 are the leaves. */
+/** Reads the hash of a complete node. Level 0 contains the leaves. */
 export type ReadMerkleNode = (level: number, index: number) => Uint8Array;
 
-/** How many inner nodes a log of this many leaves has completed: where those of the next leaf begin, when all lie in one row. */
+/**
+ * The number of complete inner nodes in a log of `size` leaves. If nodes are stored in order of completion, this is also the
+ * position of the next one.
+ */
 export function merkleNodesIn(size: number): number {
   return size - peakCount(size);
 }
@@ -131,7 +136,7 @@ export function merkleRoot(size: number, read: ReadMerkleNode, hash: MerkleHash)
   return size === 0 ? emptyMerkleRoot(hash) : fold(peaksOf(0, size, read), hash);
 }
 
-/** The path from a leaf to the root of the first `size` leaves, the sibling of the leaf first; at most 2 log2(n) reads. */
+/** The inclusion proof for a leaf in the first `size` leaves, starting with its sibling. Takes at most 2 log2(n) reads. */
 export function inclusionPath(index: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
   assert(isCount(size) && isCount(index) && index < size, `there is no leaf ${index} in a log of ${size} entries`);
   const path: Uint8Array[] = [];
@@ -150,7 +155,10 @@ export function inclusionPath(index: number, size: number, read: ReadMerkleNode,
   return path.toReversed();
 }
 
-/** Shows that the log of `size` leaves continues the one of `before` leaves; `before` from 1 on, empty where they are equal. */
+/**
+ * The proof that the log of `size` leaves extends the log of `before` leaves. `before` must be at least 1. The proof is empty if
+ * the sizes are equal.
+ */
 export function consistencyPath(before: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
   assert(
     isCount(size) && isCount(before) && before >= 1 && before <= size,
@@ -169,7 +177,8 @@ export function consistencyPath(before: number, size: number, read: ReadMerkleNo
       from = middle;
     }
   }
-  if (from > 0) path.push(fold(peaksOf(from, to, read), hash)); // else it is the earlier root, which the verifier has
+  // Otherwise this node is the earlier root, which the verifier already has.
+  if (from > 0) path.push(fold(peaksOf(from, to, read), hash));
   return path.toReversed();
 }
 
@@ -183,7 +192,7 @@ export interface Inclusion {
   readonly path: readonly Uint8Array[];
 }
 
-/** Whether the leaf is at its index in the log that has this root. Never throws; one hash a step. Source: RFC 9162, 2.1.3.2. */
+/** Verifies that the leaf is at `index` in the log with this root (RFC 9162, section 2.1.3.2). Never throws. */
 export function checkInclusion({ index, size, leaf, root, path }: Inclusion, hash: MerkleHash): MerkleCheck {
   if (!isCount(size) || !isCount(index) || index >= size) return no(`there is no leaf ${index} in a log of ${size} entries`);
   if (leaf.length === 0 || leaf.length !== root.length) return no('the leaf and root hashes differ in length');
@@ -211,8 +220,10 @@ export interface Consistency {
   readonly path: readonly Uint8Array[];
 }
 
-/** Whether the later log only adds to the earlier one. An empty log is continued by every other: that shows nothing and is refused.
- *  Never throws; two hashes a step. Source: RFC 9162, 2.1.4.2. */
+/**
+ * Verifies that the later log only appends to the earlier one (RFC 9162, section 2.1.4.2). A proof from an empty log is rejected,
+ * because every log extends it. Never throws.
+ */
 export function checkConsistency({ before, rootBefore, size, root, path }: Consistency, hash: MerkleHash): MerkleCheck {
   if (!isCount(size) || !isCount(before) || before > size) return no(`a log of ${size} entries cannot extend one of ${before}`);
   if (before === 0) return no('a proof from an empty log proves nothing');
@@ -225,7 +236,7 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
   let at = before - 1;
   let last = size - 1;
   while (at % 2 === 1) [at, last] = [half(at), half(last)];
-  const start = at === 0 ? rootBefore : path[0]; // a complete earlier log is itself a node of the later one
+  const start = at === 0 ? rootBefore : path[0]; // if its size is a power of two, the earlier root is a node of the later log
   if (start === undefined) return no('the proof is empty');
   let nodeBefore = start;
   let node = start;
@@ -264,9 +275,13 @@ function splitOf(n: number): number {
   return power;
 }
 
-/** The complete nodes over the leaves from..to, left to right; `from` is a multiple of a power of two not below `to - from`. */
+/**
+ * Reads the maximal complete subtrees that cover the leaves `from` to `to` (exclusive), left to right. `from` must be a multiple
+ * of a power of two that is at least `to - from`.
+ */
 function peaksOf(from: number, to: number, read: ReadMerkleNode): readonly Uint8Array[] {
-  const widths: { readonly level: number; readonly leaves: number }[] = []; // 13 = 8 + 4 + 1
+  // The binary decomposition of the length, such as 13 = 8 + 4 + 1.
+  const widths: { readonly level: number; readonly leaves: number }[] = [];
   for (let level = 0, leaves = 1, rest = to - from; rest > 0; level++, leaves *= 2, rest = half(rest)) {
     if (rest % 2 === 1) widths.unshift({ level, leaves });
   }
@@ -278,7 +293,7 @@ function peaksOf(from: number, to: number, read: ReadMerkleNode): readonly Uint8
   });
 }
 
-/** Ones in its binary form. */
+/** The number of peaks, which is the number of one bits in `size`. */
 function peakCount(size: number): number {
   let count = 0;
   for (let low = size >>> 0; low !== 0; low &= low - 1) count += 1;

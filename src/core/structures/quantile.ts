@@ -1,8 +1,8 @@
 /**
- * Quantiles of whole numbers (microseconds, bytes, tokens) in fixed memory: a histogram whose buckets grow with the value, so that
- * every answer is within a relative error that is known beforehand. Sketches of one shape merge by addition: in any order, at any
- * number of places, with the same result. Only integers and powers of two, so that every engine agrees.
- * Sources: Masson et al., DDSketch, 2019; Tene, HdrHistogram (the buckets).
+ * A fixed-memory quantile sketch for non-negative integers such as microseconds, bytes or tokens. It is a log-linear histogram,
+ * so the relative error is bounded. Sketches with the same parameters can be merged in any order with the same result. It uses
+ * only integers and powers of two, so all JavaScript engines agree. See Masson et al., DDSketch, 2019, and Tene's HdrHistogram
+ * for the bucket layout.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -17,7 +17,10 @@ export class QuantileSketch {
   #max = -Infinity;
   #clamped = 0;
 
-  /** Relative error at most 2^-(bits + 1), so 0.4 % with 7 bits; values below 2^(bits + 1) are exact. 7 bits up to 2^40: 35 KB. */
+  /**
+   * The relative error is at most 2^-(bits + 1), which is 0.4% for 7 bits, and values below 2^(bits + 1) are exact. Values are
+   * clamped below 2^valueBits. The defaults take 35 KB.
+   */
   constructor(bits = 7, valueBits = 40) {
     assert(
       bits >= 1 && bits <= 12 && valueBits > bits && valueBits <= 53,
@@ -32,7 +35,7 @@ export class QuantileSketch {
     return this.#count;
   }
 
-  /** Values above the largest, counted as the largest. */
+  /** How many values exceeded the maximum and were recorded as the maximum. */
   get clamped(): number {
     return this.#clamped;
   }
@@ -57,7 +60,9 @@ export class QuantileSketch {
     this.#max = Math.max(this.#max, other.#max);
   }
 
-  /** The value that so many of a million do not exceed: 990,000 is p99; 0 is the smallest. null without values. O(buckets). */
+  /**
+   * Returns a quantile given in millionths: 990,000 is p99 and 0 is the minimum. Returns null if the sketch is empty. O(buckets).
+   */
   quantile(perMillion: number): number | null {
     assert(perMillion >= 0 && perMillion <= 1_000_000, `${perMillion} of a million`);
     if (this.#count === 0) return null;
@@ -67,19 +72,19 @@ export class QuantileSketch {
     return Math.min(this.#max, Math.max(this.#min, this.#middleOf(bucket)));
   }
 
-  /** Bucket and count where there is a count: small enough to send. */
+  /** Yields the non-empty buckets with their counts, as a compact form for sending the sketch. */
   *entries(): Generator<readonly [bucket: number, count: number]> {
     for (let bucket = 0; bucket < this.#counts.length; bucket++)
       if (this.#counts[bucket] !== 0) yield [bucket, this.#counts[bucket]!];
   }
 
-  /** What `entries` gave of a sketch of the same shape. */
+  /** Adds one pair from the `entries` of a sketch with the same parameters. */
   take(bucket: number, count: number): void {
     assert(bucket >= 0 && bucket < this.#counts.length, `bucket ${bucket} of ${this.#counts.length}`);
     this.add(this.#middleOf(bucket), count);
   }
 
-  // Row 0 holds 0 .. 2^bits - 1 one by one; row r holds 2^bits buckets of width 2^(r-1) from 2^(bits+r-1) on.
+  // Row 0 has one bucket for each value below 2^bits. Row r has 2^bits buckets of width 2^(r-1), starting at 2^(bits+r-1).
   #bucketOf(value: number): number {
     const row = Math.max(0, bitLength(value) - this.#bits);
     if (row === 0) return value;

@@ -1,14 +1,14 @@
 /**
- * Whether and when to try again: exponential backoff with full jitter, so that callers who failed together do not come back
- * together, within a number of tries, a deadline and a budget that all callers share. Pure: times and draws come in.
- * Sources: Brooker, "Exponential Backoff And Jitter", 2015; Google, Site Reliability Engineering, chapter 21 (retry budgets).
+ * Decides whether and when to retry. Exponential backoff with full jitter spreads out callers that failed together. Retries are
+ * limited by an attempt count, a deadline and an optional shared budget. The caller supplies the time and the randomness. See
+ * Brooker, "Exponential Backoff And Jitter", 2015, and Google's Site Reliability Engineering, chapter 21, for retry budgets.
  */
 import { assert, type Random } from '../kernel/index.ts';
 
 export interface RetryPolicy {
   readonly baseMs: number;
   readonly capMs: number;
-  /** The first try counts. */
+  /** The maximum number of attempts, including the first. */
   readonly triesMax: number;
   /** Waits at least half of each backoff, so that the attempts are sure to span a known time. */
   readonly hasFloor?: true;
@@ -19,12 +19,12 @@ export type Retry =
   | { readonly ok: false; readonly reason: 'tries' | 'deadline' | 'budget' };
 
 export interface FailedTry {
-  /** Tries that failed, this one included: from 1. */
+  /** The number of failed attempts, including this one. At least 1. */
   readonly failures: number;
   readonly now: number;
-  /** A try that would begin at it or later is pointless; Infinity = none. */
+  /** No retry is scheduled at or after this time. Use Infinity for no deadline. */
   readonly deadline: number;
-  /** What the other side asked for; never shortened, and jitter comes on top. null = nothing. */
+  /** The delay that the other side requested, or null. The backoff is added to it. */
   readonly retryAfterMs: number | null;
 }
 
@@ -39,7 +39,10 @@ export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Rando
   return { ok: true, at: now + waitMs, waitMs };
 }
 
-/** ms, an integer in 0..min(cap, base * 2^failures); `unit` is a draw in [0, 1), `failures` counts from 0. */
+/**
+ * A random delay in whole ms, from 0 to min(cap, base * 2^failures). `unit` is a random number in [0, 1), and `failures` counts
+ * from 0.
+ */
 export function fullJitter(failures: number, baseMs: number, capMs: number, unit: number): number {
   return Math.floor(unit * (backoffMs(failures, baseMs, capMs) + 1));
 }
@@ -52,15 +55,18 @@ export function backoffMs(failures: number, baseMs: number, capMs: number): numb
 }
 
 /**
- * Keeps retries a small share of the calls to one place: when all fail, load grows by that share and not by the number of tries.
- * Every first try pays in, every retry takes out. Nothing is timed: without traffic there is nothing to retry.
+ * Limits retries to a fraction of the calls to one destination, so that an outage raises the load by that fraction instead of
+ * multiplying it. Each first attempt earns credit and each retry spends it. Credit does not accrue with time.
  */
 export class RetryBudget {
   readonly #permille: number;
   readonly #most: number;
   #left: number;
 
-  /** `permille` retries for a thousand calls in the long run, and `burst` saved up at most; it begins with those. */
+  /**
+   * Allows `permille` retries per thousand calls in the long run. At most `burst` retries can be saved up, and the budget starts
+   * full.
+   */
   constructor(permille: number, burst: number) {
     assert(permille >= 0 && burst >= 1, `a budget of ${permille} in a thousand, ${burst} at once`);
     this.#permille = permille;
@@ -68,11 +74,12 @@ export class RetryBudget {
     this.#left = this.#most;
   }
 
-  /** A first try was made. */
+  /** Records a first attempt, which earns credit. */
   called(): void {
     this.#left = Math.min(this.#most, this.#left + this.#permille);
   }
 
+  /** Spends the credit for one retry. Returns false if there is not enough. Credit is counted in thousandths of a retry. */
   take(): boolean {
     if (this.#left < 1000) return false;
     this.#left -= 1000;

@@ -1,19 +1,25 @@
 /**
- * Set reconciliation by a rateless invertible Bloom lookup table: two sides learn in which 64-bit digests they differ from about
- * 1.4 cells a difference, whatever the size of their sets. A sketch is kept up to date as items come and go, and one prefix of it
- * serves every peer. Digests must be salted by the caller: who can choose them can make two of them cancel out, so what was
- * reconciled is still verified by other means. Source: Yang, Gilad and Alizadeh, Practical Rateless Set Reconciliation, 2024.
+ * Set reconciliation with a rateless invertible Bloom lookup table (Yang, Gilad and Alizadeh, Practical Rateless Set
+ * Reconciliation, 2024). Two peers find the difference between their sets of 64-bit digests by exchanging about 1.4 cells per
+ * differing item, regardless of the size of the sets. The sketch is updated incrementally, and any prefix of it can be sent to
+ * any peer.
  *
- *   cells    0   1   2   3   4   5   6 ...   Every item is in cell 0, and in cell i with a chance of about 1 / (1 + i/2).
- *   item a   x   x       x               x   A cell holds the sum of its items; where the difference of two cells has a single
- *   item b   x       x           x           item left, that item is known, is taken out everywhere, and so on.
+ * The caller must salt the digests and verify the result by other means, because an attacker who can choose digests can make them
+ * cancel out.
+ *
+ *   cells    0   1   2   3   4   5   6 ...
+ *   item a   x   x       x               x
+ *   item b   x       x           x
+ *
+ * Every item is in cell 0, and in cell i with a probability of about 1 / (1 + i/2). A cell stores the XOR of its items. Decoding
+ * subtracts the two sketches, recovers the item of any cell that has only one left, removes it from its other cells, and repeats.
  */
 import { assert } from '../kernel/index.ts';
 
-export const RIBLT_CELL_BYTES = 13; // 8 of the sum, 4 of the check, 1 of the count
-export const RIBLT_CELLS_MAX = 65_536; // 852 kB, 47,000 differences: beyond that, copying is cheaper
+export const RIBLT_CELL_BYTES = 13; // 8 for the XOR of the digests, 4 for the checksum and 1 for the count
+export const RIBLT_CELLS_MAX = 65_536; // 852 kB, enough for 47,000 differences; beyond that a full copy is cheaper
 
-/** Items by the two halves of their digests, as signed 32-bit integers. */
+/** Digests as parallel arrays of their low and high halves, which are signed 32-bit integers. */
 export interface RibltItems {
   readonly low: readonly number[];
   readonly high: readonly number[];
@@ -21,12 +27,12 @@ export interface RibltItems {
 
 export type RibltDecoded =
   | { readonly ok: true; readonly mine: RibltItems; readonly theirs: RibltItems }
-  /** `more`: the prefix is too short for the difference. */
+  /** `more` means that the prefix has too few cells to decode the difference. */
   | { readonly ok: false; readonly reason: 'more' | 'not-cells' | 'too-many-cells' };
 
 export class RibltSketch {
   readonly cells: number;
-  /** Four to a cell: low, high, check, count. */
+  /** Four words per cell: digest low, digest high, checksum and count. */
   readonly #of: Int32Array;
   #size = 0;
 
@@ -40,19 +46,19 @@ export class RibltSketch {
     return this.#size;
   }
 
-  /** O(log cells). The item must not be in it. */
+  /** Adds an item that is not in the set yet. O(log cells). */
   add(low: number, high: number): void {
     this.#size += 1;
     change(this.#of, this.cells, low, high, 1);
   }
 
-  /** The item must be in it. */
+  /** Removes an item that is in the set. */
   remove(low: number, high: number): void {
     this.#size -= 1;
     change(this.#of, this.cells, low, high, -1);
   }
 
-  /** The first cells as bytes; `from` continues what was sent before. */
+  /** Serializes the cells from `from` to `to` (exclusive). A non-zero `from` extends a prefix that was sent earlier. */
   encode(to: number, from = 0): Uint8Array {
     assert(from >= 0 && from <= to && to <= this.cells, `there are no cells ${from}..${to} in a sketch of ${this.cells}`);
     const out = new Uint8Array((to - from) * RIBLT_CELL_BYTES);
@@ -61,12 +67,12 @@ export class RibltSketch {
       view.setInt32(at, this.#of[cell * 4]!);
       view.setInt32(at + 4, this.#of[cell * 4 + 1]!);
       view.setInt32(at + 8, this.#of[cell * 4 + 2]!);
-      out[at + 12] = this.#of[cell * 4 + 3]!; // a difference of one item is 1 or 255, however many both have
+      out[at + 12] = this.#of[cell * 4 + 3]!; // modulo 256, which is enough to detect a difference of +1 or -1
     }
     return out;
   }
 
-  /** What the two sets differ in, from a prefix of the other's sketch. Never throws; at most one item a cell is looked for. */
+  /** Computes the set difference from a prefix of the peer's sketch. Never throws, and recovers at most one item per cell. */
   decode(theirs: Uint8Array): RibltDecoded {
     const cells = theirs.length / RIBLT_CELL_BYTES;
     if (!Number.isInteger(cells) || cells === 0) return { ok: false, reason: 'not-cells' };
@@ -89,7 +95,7 @@ export class RibltSketch {
       const high = left[cell + 1]!;
       const count = left[cell + 3]! & 255;
       if ((count !== 1 && count !== 255) || left[cell + 2] !== checkOf(low, high)) continue;
-      if (++found > cells) return { ok: false, reason: 'more' }; // no prefix tells of more: these cells are forged
+      if (++found > cells) return { ok: false, reason: 'more' }; // valid cells cannot yield this many items
       const side = count === 1 ? sides.mine : sides.theirs;
       side.low.push(low);
       side.high.push(high);
@@ -102,7 +108,7 @@ export class RibltSketch {
   }
 }
 
-/** Puts an item into its cells or takes it out; tells which cells those were. */
+/** Adds an item to its cells (`by` = 1) or removes it (`by` = -1), and appends the indexes of those cells to `touched`. */
 function change(of: Int32Array, cells: number, low: number, high: number, by: number, touched?: number[]): void {
   const check = checkOf(low, high);
   let state = mixed(low ^ 0x3c6ef372, high);
@@ -115,10 +121,10 @@ function change(of: Int32Array, cells: number, low: number, high: number, by: nu
     of[at + 3]! += by;
     touched?.push(cell);
     state = (state + 0x6d2b79f5) | 0;
-    // The gap to the next cell has the distribution that makes cell i hold an item with the chance 1 / (1 + i/2).
+    // Draw the gap to the next cell so that cell i contains the item with probability 1 / (1 + i/2).
     const next = cell + Math.ceil((cell + 1.5) * (65_536 / Math.sqrt((mixed(state, 0x1b873593) >>> 0) + 1) - 1));
     if (next >= cells) return;
-    cell = next | 0; // stays a small integer: else V8 gives the loop up again and again
+    cell = next | 0; // keeps it a small integer; otherwise V8 repeatedly deoptimizes the loop
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Counts over the last stretch of time in fixed memory: a ring of buckets, several counters side by side (successes and failures,
- * say). Exact for the buckets that it covers: the current one and the `buckets - 1` before it; what is older is gone at once.
- * Times are handed in; a time before the newest one counts into the newest, so that a clock that stands still loses nothing.
+ * Sliding-window counters in fixed memory. A ring of time buckets holds several counters (*lanes*), such as successes and
+ * failures. Sums cover exactly the current bucket and the `buckets - 1` before it. The caller passes in the time. A time before
+ * the newest bucket is counted in that bucket, so no count is lost.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -9,9 +9,9 @@ export class SlidingCounts {
   readonly bucketMs: number;
   readonly #buckets: number;
   readonly #lanes: number;
-  readonly #counts: Float64Array; // bucket-major
+  readonly #counts: Float64Array; // indexed by bucket * lanes + lane
   readonly #sums: Float64Array;
-  #newest = -1; // number of the newest bucket since time 0; -1 before the first
+  #newest = -1; // the newest bucket's number, counted from time 0; -1 before first use
 
   constructor(lanes: number, buckets: number, bucketMs: number) {
     assert(
@@ -41,7 +41,7 @@ export class SlidingCounts {
     this.#sums.fill(0);
   }
 
-  /** O(buckets that end), at most the ring once. */
+  /** Moves the window to `now` and clears the expired buckets. Takes at most one pass over the ring. */
   #advance(now: number): void {
     const bucket = Math.floor(now / this.bucketMs);
     if (bucket <= this.#newest) return;

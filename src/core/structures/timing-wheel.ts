@@ -1,33 +1,34 @@
 /**
- * Timers by the hundred thousand on typed arrays: arming and cancelling relink two numbers, idle time is skipped. Owns which timer
- * is due when; it has no clock, the caller says how late it is and arms one real timer for `nextAt`. A timer is a dense number.
+ * A hierarchical timing wheel (Varghese and Lauck, Hashed and Hierarchical Timing Wheels, 1987) for hundreds of thousands of
+ * timers, which are identified by dense integers. Arming and cancelling are O(1), and idle time is skipped. It has no clock: the
+ * caller passes the time to `advance` and sets one real timer for `nextAt`.
  *
- * Five wheels of 256 slots; a timer lies in the wheel of the highest byte in which its time differs from now, and comes down a
- * wheel whenever that byte is reached. So timers of one millisecond always share a slot, in the order in which they were armed:
- * they fire by time, then by arming. None fires early. Source: Varghese and Lauck, Hashed and Hierarchical Timing Wheels, 1987.
+ * There are five wheels of 256 slots, and a tick is 1 ms. A timer is stored in the wheel for the highest byte in which its due
+ * time differs from the current tick, and cascades to a lower wheel when that byte matches. Timers due in the same tick therefore
+ * share a slot and fire in the order in which they were armed. No timer fires early.
  */
 import { assert } from '../kernel/index.ts';
 
-const LEVELS = 5; // 2^40 ms: 34 years after the origin
+const LEVELS = 5; // covers 2^40 ms, or 34 years, from the origin
 const SLOTS = 256;
 const TICKS_MAX = 1099511627776;
 const TWO_32 = 4294967296;
 const NONE = -1;
-const FIRING = LEVELS * SLOTS; // the list of the tick that is being fired
+const FIRING = LEVELS * SLOTS; // the index of an extra list, for the timers that are being fired
 
 export class TimingWheel {
   readonly #origin: number;
-  readonly #at: Float64Array; // in ms since the origin
+  readonly #at: Float64Array; // each timer's due time, in ms since the origin
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
-  readonly #list: Int16Array; // of a timer; NONE = not armed
+  readonly #list: Int16Array; // the list that each timer is in, or NONE if it is not armed
   readonly #first: Int32Array = new Int32Array(FIRING + 1).fill(NONE);
   readonly #last: Int32Array = new Int32Array(FIRING + 1).fill(NONE);
-  readonly #occupied: Int32Array = new Int32Array(((FIRING + 1) >> 5) + 1); // a bit for each list
-  #current = 0; // every tick before it was fired
+  readonly #occupied: Int32Array = new Int32Array(((FIRING + 1) >> 5) + 1); // one bit for each non-empty list
+  #current = 0; // all earlier ticks have been fired
   #armed = 0;
 
-  /** For timers 0 .. timers - 1. Nothing is due before `origin`. */
+  /** Creates a wheel for the timers 0 to `timers - 1`. No timer can be due before `origin`. */
   constructor(timers: number, origin: number) {
     this.#origin = origin;
     this.#at = new Float64Array(timers);
@@ -40,7 +41,10 @@ export class TimingWheel {
     return this.#armed;
   }
 
-  /** Anew if it was armed. What is due already fires with the next millisecond, so that a timer that re-arms itself ends a turn. */
+  /**
+   * Arms or re-arms a timer. One that is already due fires on the next tick, so a timer that re-arms itself cannot keep `advance`
+   * on the same tick.
+   */
   arm(timer: number, at: number): void {
     if (!(timer >= 0 && timer < this.#at.length)) assert(false, `timer ${timer} of ${this.#at.length}`);
     const tick = Math.max(this.#current, Math.ceil(at - this.#origin));
@@ -58,19 +62,22 @@ export class TimingWheel {
     return true;
   }
 
-  /** Not after the first timer that is due, and not before now; null without timers. Exact within 256 ms, a wake-up too many beyond. */
+  /**
+   * When to call `advance` next, or null if no timer is armed. This is never later than the earliest timer. It is exact for
+   * timers in the lowest wheel, and may cause an extra wake-up for later ones.
+   */
   nextAt(): number | null {
     const tick = this.#earliest();
     return tick === NONE ? null : this.#origin + tick;
   }
 
-  /** Fires all that is due at `now`, by time and then by arming; `fire` may arm and cancel. */
+  /** Fires all timers that are due at `now`, ordered by due time and then by arming order. `fire` may arm and cancel timers. */
   advance(now: number, fire: (timer: number, at: number) => void): void {
     const until = Math.floor(now - this.#origin);
     for (let tick = this.#earliest(); tick !== NONE && tick <= until; tick = this.#earliest()) {
       this.#moveTo(tick);
       const slot = tick % SLOTS;
-      if (!this.#isOccupied(slot)) continue; // it only came down a wheel
+      if (!this.#isOccupied(slot)) continue; // timers only cascaded, and none is due at this tick
       for (let timer = this.#first[slot]!; timer !== NONE; timer = this.#first[slot]!) {
         this.#unlink(timer);
         this.#append(timer, FIRING);
@@ -85,7 +92,7 @@ export class TimingWheel {
     if (until >= this.#current) this.#moveTo(until + 1);
   }
 
-  /** Of all slots ahead the first; lower wheels come before higher ones. */
+  /** The first tick of the next occupied slot, or NONE. Lower wheels are due before higher ones. */
   #earliest(): number {
     for (let level = 0; level < LEVELS; level++) {
       const slot = this.#firstOccupied(level, digit(this.#current, level));
@@ -105,7 +112,10 @@ export class TimingWheel {
     return NONE;
   }
 
-  /** No slot between may be occupied. What lies in the slots that begin now comes down, from the highest wheel. */
+  /**
+   * Sets the current tick and cascades the timers of the slots that it enters, highest wheel first. All skipped slots must be
+   * empty.
+   */
   #moveTo(tick: number): void {
     this.#current = tick;
     for (let level = LEVELS - 1; level > 0; level--) {
