@@ -1,9 +1,12 @@
-/** Market data: ticks and bars, the first link of the trading chain. Prices and sizes are decimal text, times host ms. */
+/**
+ * Contracts for market data (ticks and bars), the input of the trading pipeline. Prices and sizes are decimal strings, and times
+ * are in ms since the Unix epoch.
+ */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Amount, closed, Count, Decimal, Key, Time, Word } from './words.ts';
 
-/** `XAUUSD`, `BTC/USDT`, `BTC/USDT:USDT-260327`: the unified form of exchanges. */
+/** An instrument in the unified notation of exchanges, such as `XAUUSD`, `BTC/USDT` or `BTC/USDT:USDT-260327`. */
 export const Symbol = Type.String({ pattern: '^[A-Z0-9][A-Z0-9_.:/-]{0,39}$' });
 
 const Tick = Type.Object(
@@ -17,9 +20,9 @@ const Tick = Type.Object(
     ask_size: Amount,
     last: Type.Optional(Decimal),
     last_size: Type.Optional(Amount),
-    /** When the venue said it; the envelope's time is when we did. */
+    /** The venue's own timestamp. The envelope has the time at which the tick was forwarded. */
     venue_time: Time,
-    /** Counts up for each venue and symbol: a gap is seen. */
+    /** Increments for each venue and symbol, so that gaps can be detected. */
     sequence: Count,
   },
   closed,
@@ -27,7 +30,7 @@ const Tick = Type.Object(
 
 const Bar = Type.Object(
   {
-    /** Venue, symbol, interval and opening time: the same bar has the same name. */
+    /** Built from the venue, symbol, interval and opening time, so the same bar always has the same id. */
     bar_id: Key,
     symbol: Symbol,
     venue: Word,
@@ -39,7 +42,7 @@ const Bar = Type.Object(
     close: Decimal,
     volume: Amount,
     trades: Type.Optional(Count),
-    /** False while the interval runs. */
+    /** False until the interval has ended. */
     final: Type.Boolean(),
   },
   closed,

@@ -1,12 +1,15 @@
-/** What the members of a consensus group send each other. Members are numbered in the order of their keys. */
+/**
+ * The Paxos and PBFT messages with which the replicas of a memory agree on a value. The members of a consensus group are numbered
+ * in the order of their public keys.
+ */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Sha256, Signature } from './words.ts';
 
-/** A new-view message grows with the square of this. */
+/** The largest group. A PBFT new-view message grows with the square of the group size. */
 export const MEMBERS_MAX = 16;
 
-/** The id of a memory, and the hash of what it says. */
+/** The value that is voted on: a memory's id and the hash of its content. */
 const Value = Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7} [0-9a-f]{64}$' });
 const Round = Type.Integer({ minimum: 0, maximum: 2 ** 48 });
 const Member = Type.Integer({ minimum: 0, maximum: MEMBERS_MAX - 1 });
@@ -37,7 +40,7 @@ const ViewChange = Type.Object({ member: Member, ...viewChange }, closed);
 export type ViewChange = Static<typeof ViewChange>;
 const vote = { view: Round, value: Value, signature: Signature };
 const Pbft = Type.Union([
-  /** After view 0 this is the new-view message, and has the view changes that justify its value. */
+  /** After view 0 this doubles as the new-view message, and carries the view changes that justify its value. */
   Type.Object({ type: Type.Literal('pre-prepare'), ...vote, viewChanges: perMember(ViewChange) }, closed),
   Type.Object({ type: Type.Literal('prepare'), ...vote }, closed),
   Type.Object({ type: Type.Literal('commit'), ...vote }, closed),
@@ -46,7 +49,7 @@ const Pbft = Type.Union([
 ]);
 export type PbftMessage = Static<typeof Pbft>;
 
-/** Without a protocol's message, it asks for the slot's decision. */
+/** A message about one slot (one consensus instance). With neither `paxos` nor `pbft`, it asks for the slot's decision. */
 const Consensus = Type.Object({ group: Sha256, slot: Sha256, paxos: Type.Optional(Paxos), pbft: Type.Optional(Pbft) }, closed);
 export type ConsensusMessage = Static<typeof Consensus>;
 

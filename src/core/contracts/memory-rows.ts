@@ -1,6 +1,9 @@
-/** Rows on a server that several replicas read in the order of their last change. */
+/**
+ * Types for a memory's shared store: a versioned key-value table on a server, from which replicas read rows in the order of their
+ * last change.
+ */
 
-/** What a store has seen. */
+/** The identity and current version of a store. */
 export interface RowsHead {
   /** Random, chosen by the first write, so that a store that was emptied is recognized. Empty until then. */
   readonly id: string;
@@ -17,16 +20,16 @@ export interface SharedRow {
 
 export interface RowWrite {
   readonly key: string;
-  /** Null deletes the row. Readers are not told. */
+  /** Null deletes the row. Readers are not notified of deletions. */
   readonly bytes: Uint8Array | null;
-  /** The version that the row must have; 0 if it must not exist; null if any will do. */
+  /** The version that the row must have, 0 if it must not exist, or null for an unconditional write. */
   readonly expected: number | null;
 }
 
 export interface RowsWrite {
   /** The `id` that the store must have. */
   readonly id: string;
-  /** The version that the store must have; null if any will do. */
+  /** The version that the store must have, or null for any version. */
   readonly version: number | null;
   readonly rows: readonly RowWrite[];
   /** Keys that must not be claimed yet, and their values. A claim is permanent. */

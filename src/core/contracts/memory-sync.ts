@@ -1,4 +1,7 @@
-/** How replicas of a scope become equal, as hosts say it to each other. What the bytes mean is written in `src/features/memory/core/session.ts`. */
+/**
+ * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/session.ts` defines the
+ * binary protocol that they carry.
+ */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { ScopeName } from './memory.ts';
@@ -6,16 +9,16 @@ import { closed, Count, Span, Text, Who } from './words.ts';
 
 const Session = Type.Object(
   {
-    /** Base 64 of one message of a session, Hello to Pong. */
+    /** One message of the binary sync protocol, in base64. */
     bytes: Type.String({ pattern: '^[A-Za-z0-9+/]+={0,2}$', maxLength: 262_144 }),
   },
   closed,
 );
 const Sync = Type.Object(
   {
-    /** Left out: all that both hold. */
+    /** Default: every scope that both hosts replicate. */
     scope: Type.Optional(ScopeName),
-    /** `host:<realm>/<host>`; left out: all replicas. */
+    /** The peer as `host:<realm>/<host>`. Default: all replicas. */
     peer: Type.Optional(Who),
     /** Reports that a stream to `peer` was opened or closed, and starts no sync. */
     connection: Type.Optional(Type.Enum(['opened', 'closed'])),
@@ -26,14 +29,14 @@ const Synced = Type.Object(
   {
     peer: Who,
     scope: ScopeName,
-    /** clean: one side at most had something new; merged: both had. */
+    /** `clean`: at most one side had new operations. `merged`: both had. */
     outcome: Type.Enum(['clean', 'merged', 'refused', 'unequal']),
-    /** For people; empty where both are equal now. */
+    /** A readable explanation. Empty if the replicas are now equal. */
     detail: Text,
-    /** Operations. */
+    /** The numbers of operations received and sent. */
     received: Count,
     sent: Count,
-    /** Open in this scope. */
+    /** The number of unresolved conflicts in this scope. */
     conflicts: Count,
     took: Span,
   },

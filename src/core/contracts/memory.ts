@@ -1,6 +1,9 @@
 /**
- * What the room `memory` says and hears: engrams and what is done with them, conflicts, sharing, federations. Data and types only.
- * Confidence, authority and trust are in thousandths; times in ms. Who speaks is the source of the envelope, never a field.
+ * The contracts and records of the `memory` actor: storing and recalling memories, conflicts, sharing, replication, and
+ * federations (groups of agents that share scopes). Stored names call a memory an *engram*, and `sealed` means encrypted.
+ *
+ * Confidence, authority and trust are in thousandths, and times in ms. The acting agent is always the envelope's source, never a
+ * field of the message.
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -8,10 +11,12 @@ import { closed, Count, Key, Permille, recordOf, Span, Time, Who, Word } from '.
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './words.ts';
-export const TEXT_CHARS_MAX = 16_384; // a memory is a sentence or a page; what is longer lives in a file
-const QUERY_CHARS_MAX = 262_144; // the whole text of a task
+export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
+const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE = 'engram';
-/** Scopes of which something was erased whose bytes may still be on the disk. Whoever owns the store takes the record out with them. */
+/**
+ * The table of scopes whose erased content may still be on disk. The store's owner scrubs the file and then deletes the record.
+ */
 export const ERASED_TABLE = 'erased';
 
 const MEMORY_TYPES = ['instant', 'episodic', 'semantic', 'procedural'] as const;
@@ -19,18 +24,20 @@ export type MemoryType = (typeof MEMORY_TYPES)[number];
 const MemoryType = Type.Unsafe<MemoryType>(Type.Enum([...MEMORY_TYPES]));
 
 /**
- * How it is known. verified: a check that is not the author's confirmed it; observed: the author saw it; inferred: it follows from
- * its sources; reported: somebody else said so; assumed: nothing speaks for it yet. Contested is no status: it is seen at reading.
+ * How a memory is known. `verified`: an independent check confirmed it. `observed`: the author saw it. `inferred`: it follows
+ * from its sources. `reported`: a third party stated it. `assumed`: there is no evidence yet. Being contested is not a status,
+ * and is determined when the memory is read.
  */
 const STATUSES = ['verified', 'observed', 'inferred', 'reported', 'assumed'] as const;
 export type EpistemicStatus = (typeof STATUSES)[number];
 const Status = Type.Unsafe<EpistemicStatus>(Type.Enum([...STATUSES]));
 
-/** `<16 digits of the log>.<sequence, base 36>`: the same on every replica. */
+/** A memory's id, the same on every replica: `<16 hex digits of the log id>.<sequence number in base 36>`. */
 export const EngramId = Type.String({ pattern: '^[0-9a-f]{16}\\.[0-9a-z]{1,7}$' });
 /**
- * `instance` and `agent` are those of who speaks; `instance/<agent>/<instance>`, `agent/<agent>`, `collective/<id>`, `universal`
- * and `control/<id>` (who is in a federation) are whole names; a part of a scope has `|` and its own name behind that.
+ * A scope name. Full names are `instance/<agent>/<instance>`, `agent/<agent>`, `collective/<id>`, `universal` and `control/<id>`
+ * (a federation's membership). Bare `instance` and `agent` refer to the sender's own scopes. A partition of a scope appends `|`
+ * and its own name.
  */
 export const ScopeName = Type.String({
   pattern: '^((instance|agent|collective|control)(/[!-~]{1,256})?|universal(\\|[!-~]{1,256})?)$',
@@ -40,16 +47,18 @@ const Tag = Type.String({ minLength: 1, maxLength: 128 });
 const Link = Type.Object({ kind: Tag, to: EngramId }, closed);
 export type Link = Static<typeof Link>;
 const Bytes = (maxLength: number) => Type.String({ maxLength, pattern: '^[A-Za-z0-9+/]*={0,2}$' });
-/** What several edit at once: an update of Yjs, in base 64. */
+/** A collaboratively edited document, as a base64 Yjs update. */
 const Document = Type.Optional(Bytes(131_072));
-/** For agents that are there: what it tells of is in records. */
+/**
+ * Terms for best-effort notifications to running agents. The underlying data is in records, so nothing is lost if one is missed.
+ */
 const notice = { durability: 'ephemeral', journal: 'window' } as const;
-/** One conversation or process of an agent: what has the scope `instance` is only for it. */
+/** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
 const list = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
 const or = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
-/** The record that the room keeps up to date for whoever indexes and shows memories; derived from signed operations. */
+/** The materialized form of a memory, for indexing and display. The actor derives it from the signed operations. */
 export interface EngramRecord {
   readonly id: string;
   readonly scope: string;
@@ -59,35 +68,37 @@ export interface EngramRecord {
   readonly relation: string | null;
   readonly object: string | null;
   readonly tags: readonly string[];
-  /** Who said it, stamped by its host; `key/<16 digits>` where the key that signed may not speak for whom it names. */
+  /** The author, as attested by its host. It is `key/<16 digits>` if the signing key may not act for the author that it names. */
   readonly author: string;
   readonly status: EpistemicStatus;
-  /** As the author asserted it, at most his authority for it. What it is worth to a reader is computed when it is read. */
+  /**
+   * The confidence that the author asserted, capped by `authority`. The effective confidence for a reader is computed on recall.
+   */
   readonly confidence: number;
-  /** Never above that of any of its sources. */
+  /** Never higher than the authority of any of its sources. */
   readonly authority: number;
   readonly at: number;
   readonly changed: number;
-  /** When it is true, as far as the author says. */
+  /** The period during which the memory is true, according to the author. */
   readonly validFrom: number | null;
   readonly validTo: number | null;
   readonly links: readonly Link[];
   readonly sources: readonly string[];
-  /** More than one answer is live; `values` has them, the shown one first. */
+  /** True if it has several conflicting values. `values` lists them, with the displayed one first. */
   readonly contested: boolean;
   readonly values: readonly string[];
   readonly archived: boolean;
-  /** Universal and not certified yet: somebody's proposal. */
+  /** True for a memory in the `universal` scope that has not been certified yet. */
   readonly proposed: boolean;
-  /** Where it was copied from: `<scope>#<id>`. */
+  /** The memory that it was copied from, as `<scope>#<id>`. */
   readonly origin: string | null;
   readonly events: readonly EpisodeEvent[];
-  /** Of a skill, over all who used this version. */
+  /** For a skill, the outcomes of all uses of this version by any agent. */
   readonly succeeded: number;
   readonly failed: number;
-  /** An instant memory ends by itself. */
+  /** When a memory of type `instant` expires. */
   readonly expires: number | null;
-  /** What several edit at once, all their edits merged: an update of Yjs, in base 64. */
+  /** The collaboratively edited document with all edits merged, as a base64 Yjs update. */
   readonly document: string | null;
   /** Set if it was imported: the key by which a later import recognizes it, and the author that the file named. */
   readonly imported?: { readonly key: string; readonly author: string | null };
@@ -95,7 +106,7 @@ export interface EngramRecord {
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
 export interface EpisodeEvent extends Static<typeof EpisodeEvent> {
-  /** Whose view of it this is. */
+  /** The agent that gave this account of the event. */
   readonly author?: string;
 }
 
@@ -106,7 +117,7 @@ const assertion = {
   validTo: Type.Optional(Time),
   tags: list(Tag, 32),
   links: list(Link, 64),
-  /** What it follows from. */
+  /** The memories that this one is derived from. */
   sources: list(EngramId, 64),
 };
 const fact = { subject: Type.Optional(Word), relation: Type.Optional(Tag), object: Type.Optional(Word) };
@@ -127,7 +138,7 @@ const Experience = Type.Object(
   {
     scope: Type.Optional(ScopeName),
     instance,
-    /** Adds to this episode; without it a new one begins. */
+    /** The episode to add the events to. If absent, a new episode is created. */
     episode: Type.Optional(EngramId),
     text: Type.Optional(Text),
     events: Type.Array(EpisodeEvent, { minItems: 1, maxItems: 32 }),
@@ -136,7 +147,7 @@ const Experience = Type.Object(
   closed,
 );
 const Attend = Type.Object(
-  { instance, text: Text, /** Default: ten minutes. */ keep: Type.Optional(Span), links: list(Link, 64) },
+  { instance, text: Text, /** How long to keep it. Default: ten minutes. */ keep: Type.Optional(Span), links: list(Link, 64) },
   closed,
 );
 const Revise = Type.Object(
@@ -149,18 +160,21 @@ const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
 const One = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
 const Erase = Type.Object(
-  { ...One.properties, /** False frees its space and leaves its copies. Default: true. */ copies: Type.Optional(Type.Boolean()) },
+  { ...One.properties, /** If false, its copies are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
   closed,
 );
 const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);
-/** Parts of an engram that the receiver does not get to see; what is left is a memory of its own with this one as origin. */
+/** What to remove from a memory when it is shared or promoted. The result is a separate memory with this one as its origin. */
 const Transform = Type.Object(
   {
     /** Fields that are left out. */
     drop: list(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
-    /** Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document goes only where nothing is replaced: nobody can look into it. */
+    /**
+     * Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document is opaque and cannot be
+     * redacted, so it is left out whenever redaction is requested.
+     */
     redact: list(Word, 256),
-    /** E-mail addresses, telephone numbers, addresses of machines and card numbers too. */
+    /** Also redacts email addresses, telephone numbers, network addresses and card numbers. */
     personal: Type.Optional(Type.Boolean()),
   },
   closed,
@@ -168,15 +182,15 @@ const Transform = Type.Object(
 export type Transform = Static<typeof Transform>;
 const Promote = Type.Object({ id: EngramId, instance, scope: ScopeName, transform: Type.Optional(Transform) }, closed);
 
-/** What every intent of this room answers. */
+/** The reply to any intent of this actor. */
 export type MemoryAnswer =
   | {
       readonly ok: true;
       readonly id?: string;
       readonly scope?: string;
-      /** Memories that say what was erased and stay, because they are in use. */
+      /** Memories that have the erased content but were kept because they are in use. */
       readonly kept?: readonly string[];
-      /** What a later reading can wait for. */ readonly token?: string;
+      /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;
     }
   | { readonly ok: false; readonly reason: MemoryRefusal; readonly message: string };
 export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'over-quota' | 'frozen' | 'unavailable';
@@ -214,9 +228,12 @@ export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('me
 export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
 export const RetractIntent: Contract<Static<typeof One>> = builtInContract('memory.intent.retract.v1', One);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
-/** Its words are gone on every replica, with its copies and what it was consolidated from; that there was something stays provable. */
+/**
+ * Erases a memory's content on every replica, along with its copies and the memories that it was consolidated from. Proof that it
+ * existed remains.
+ */
 export const EraseIntent: Contract<Static<typeof Erase>> = builtInContract('memory.intent.erase.v1', Erase, { minor: 1 });
-/** Copies it into a wider scope, with its origin. */
+/** Copies a memory into a wider scope, and records its origin. */
 export const PromoteIntent: Contract<Static<typeof Promote>> = builtInContract('memory.intent.promote.v1', Promote, { minor: 1 });
 export const RefineIntent: Contract<Static<typeof Refine>> = builtInContract('memory.intent.refine.v1', Refine);
 export const TriedIntent: Contract<Static<typeof Tried>> = builtInContract('memory.intent.tried.v1', Tried);
@@ -224,38 +241,38 @@ export const TriedIntent: Contract<Static<typeof Tried>> = builtInContract('memo
 const Recall = Type.Object(
   {
     instance,
-    /** Words; without them the newest. */
+    /** The search text. Without it, the newest memories are returned. */
     text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })),
     scopes: list(ScopeName, 64),
     types: list(MemoryType, 4),
     status: list(Status, 5),
     authors: list(Who, 64),
     tags: list(Tag, 32),
-    /** Of the effective confidence. */
+    /** The minimum effective confidence. */
     confidenceMin: Type.Optional(Permille),
     since: Type.Optional(Time),
     until: Type.Optional(Time),
-    /** True then; default: now. */
+    /** Returns only memories that are valid at this time. Default: now. */
     validAt: Type.Optional(Time),
     archived: Type.Optional(Type.Boolean()),
-    /** Steps along links. */
+    /** How many links to follow from each match. */
     hops: Type.Optional(Type.Integer({ minimum: 0, maximum: 3 })),
     limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })),
-    /** Waits until what this token stands for is here: an answer to `learn` gave it. */
+    /** A token from the reply to `learn`. The recall waits until that write has reached this replica. */
     after: Type.Optional(EngramId),
-    /** Hears first what so many hosts know; without it, what this one does. */
+    /** How many replicas to sync with before searching. By default only the local replica is used. */
     level: Type.Optional(Type.Unsafe<ConsistencyLevel>(Type.Enum(['one', 'quorum', 'all']))),
   },
   closed,
 );
 export type RecallRequest = Static<typeof Recall>;
 
-/** Payload of the activity `memory.recall`: the request, and what of memory the speaker may see. */
+/** The payload of the activity `memory.recall`: the request, and the parts of the memory that the requester may read. */
 export interface RecallSearch {
   readonly request: RecallRequest;
-  /** Whole names. */
+  /** Full scope names. */
   readonly scopes: readonly string[];
-  /** Trust in authors, in thousandths; `*` for all others. */
+  /** Trust by author, in thousandths. The key `*` is the default. */
   readonly trust: Readonly<Record<string, number>>;
   readonly now: number;
   /** Leaves out proposals. Set in a consensus group. */
@@ -271,14 +288,14 @@ const Remembered = Type.Object(
     type: MemoryType,
     text: Type.String({ maxLength: TEXT_CHARS_MAX }),
     author: Who,
-    /** Whose word its author took over. */
+    /** The original author, if this memory was adopted from another agent. */
     from: Type.Optional(Who),
     status: Status,
-    /** Effective: asserted, limited by authority, weighed by trust. */
+    /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
     confidence: Permille,
     at: Time,
     contested: Type.Boolean(),
-    /** Why it is among the answers, for people. */
+    /** A readable explanation of why it matched. */
     why: Type.String({ maxLength: 512 }),
   },
   closed,
@@ -287,7 +304,7 @@ export type Remembered = Static<typeof Remembered>;
 const Recalled = Type.Object(
   {
     found: Type.Array(Remembered, { maxItems: 100 }),
-    /** What was asked for and is not known, for people. */
+    /** Readable notes on what the query asked for but the memory could not supply. */
     gaps: Type.Array(Type.String({ maxLength: 512 }), { maxItems: 16 }),
   },
   closed,
@@ -317,9 +334,9 @@ const BuiltContext = Type.Object(
     /** Estimated: one for every three bytes of UTF-8. */
     tokens: Count,
     engrams: Type.Array(EngramId, { maxItems: 1000 }),
-    /** Found, and did not fit. */
+    /** The number of matching memories that did not fit. */
     left: Count,
-    /** Set if the search failed or the context is incomplete: why, for people. */
+    /** Readable reasons why the search failed or the context is incomplete. */
     gaps: Type.Optional(Type.Array(Type.String({ maxLength: 512 }), { maxItems: 16 })),
   },
   closed,
@@ -336,13 +353,16 @@ export const ContextEvent: Contract<BuiltContext> = builtInContract('memory.even
   journal: 'window',
 });
 const Consolidate = Type.Object({ instance, scope: Type.Optional(ScopeName) }, closed);
-/** Makes of what was said often one memory with all of them as sources, and archives those. */
+/** Merges repeated memories into one that has them all as sources, and archives the originals. */
 export const ConsolidateIntent: Contract<Static<typeof Consolidate>> = builtInContract(
   'memory.intent.consolidate.v1',
   Consolidate,
 );
 
-/** value: one field, several values; belief: one subject and relation, several objects; episodic: one event told twice by one author; skill: two newest versions. */
+/**
+ * `value`: one field has several values. `belief`: one subject and relation have several objects. `episodic`: one author gave two
+ * accounts of an event. `skill`: a skill has two latest versions.
+ */
 export const CONFLICT_KINDS = ['value', 'belief', 'episodic', 'skill'] as const;
 export type ConflictKind = (typeof CONFLICT_KINDS)[number];
 const Side = Type.Object(
@@ -352,7 +372,7 @@ const Side = Type.Object(
     text: Type.String({ maxLength: TEXT_CHARS_MAX }),
     confidence: Permille,
     at: Time,
-    /** It was written on the host that tells. */
+    /** True if it was written on the host that reports the conflict. */
     local: Type.Boolean(),
   },
   closed,
@@ -364,11 +384,11 @@ const Conflict = Type.Object(
     id: Key,
     scope: ScopeName,
     kind: Type.Unsafe<ConflictKind>(Type.Enum([...CONFLICT_KINDS])),
-    /** What it is about, for people. */
+    /** A readable description of the subject. */
     about: Type.String({ maxLength: 1024 }),
     /** Newest first. */
     sides: Type.Array(Side, { minItems: 2, maxItems: 16 }),
-    /** Put to a person: the question, and until when an answer counts; then both stay. */
+    /** Set if a person has been asked to decide. Without an answer by `until`, all sides are kept. */
     question: or(
       Type.Object({ text: Type.String({ maxLength: 2048 }), options: Type.Array(Word, { maxItems: 16 }), until: Time }, closed),
     ),
@@ -379,7 +399,10 @@ export type Conflict = Static<typeof Conflict>;
 
 /** A conflict as `onConflict` gets it. */
 export interface ConflictToMerge extends Conflict {
-  /** Newest first. The `text` of a fact starts with its `object` and a colon. `truncated`: many long sides did not fit. */
+  /**
+   * Newest first. The `text` of a fact starts with its `object` and a colon. `truncated` is set if the text was shortened to fit
+   * the message.
+   */
   readonly sides: (ConflictSide & { readonly object: string | null; readonly truncated: boolean })[];
 }
 
@@ -389,7 +412,7 @@ export interface MergedFact {
   readonly object: string;
 }
 
-/** What a person or a handler says: one side by its place, both, or words of its own. */
+/** How a person or a handler resolves a conflict: by a strategy, by the index of a side, or with new text. */
 const Verdict = Type.Union([
   Type.Object({ take: Type.Enum(['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both']) }, closed),
   Type.Object({ side: Type.Integer({ minimum: 0, maximum: 15 }) }, closed),
@@ -403,7 +426,7 @@ export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('
 export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notice);
 export type Resolved = Static<typeof Resolved>;
 
-/** Who answers for a host says who speaks at another one. */
+/** The host's owner declares which other host an agent runs on. */
 export const MeetIntent: Contract<{ agent: string; host: string }> = builtInContract(
   'memory.intent.meet.v1',
   Type.Object({ agent: Who, host: Who }, closed),
@@ -450,14 +473,14 @@ const Offered = Type.Object(
     with: Who,
     permission: Permission,
     engrams: Type.Array(SharedEngram, { maxItems: 32 }),
-    /** Were offered by this share and are taken back. */
+    /** Memories that this share offered earlier and now withdraws. */
     gone: list(EngramId, 32),
   },
   closed,
 );
 const AcceptShare = Type.Object({ share: Key, from: Who, trust: Permille, scope: Type.Optional(ScopeName), instance }, closed);
 export const ShareIntent: Contract<Static<typeof Share>> = builtInContract('memory.intent.share.v1', Share);
-/** From the host of who shares to the host of who may accept. */
+/** Sent from the sharing agent's host to the recipient's host. */
 export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract('memory.event.shared.v1', Offered, {
   orderingKey: 'share',
 });
@@ -466,27 +489,27 @@ export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInCo
   AcceptShare,
 );
 
-const Tell = Type.Object({ to: Who, text: Text, /** For answers: the question. */ question: Type.Optional(Key) }, closed);
+const Tell = Type.Object({ to: Who, text: Text, /** The id of the question that this answers. */ question: Type.Optional(Key) }, closed);
 const Ask = Type.Object({ to: Who, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
 const Told = Type.Object(
-  { from: Who, to: Who, text: Text, question: or(Key), /** The other one waits until then. */ until: or(Time) },
+  { from: Who, to: Who, text: Text, question: or(Key), /** The deadline for answering a question. */ until: or(Time) },
   closed,
 );
 const Broadcast = Type.Object({ federation: Key, text: Text }, closed);
 export const TellIntent: Contract<Static<typeof Tell>> = builtInContract('memory.intent.tell.v1', Tell);
 export const AskIntent: Contract<Static<typeof Ask>> = builtInContract('memory.intent.ask.v1', Ask);
 export const BroadcastIntent: Contract<Static<typeof Broadcast>> = builtInContract('memory.intent.broadcast.v1', Broadcast);
-/** From host to host: a fact, a question with a time by which it wants its answer, or that answer. */
+/** Carries a direct message between the hosts of two agents: a statement, a question with a deadline, or an answer. */
 export const ToldEvent: Contract<Static<typeof Told>> = builtInContract('memory.event.told.v1', Told);
 const Heard = Type.Object(
-  { from: Who, /** null: nobody answered in time. */ text: or(Text), question: or(Key), until: or(Time) },
+  { from: Who, /** Null if the question timed out. */ text: or(Text), question: or(Key), until: or(Time) },
   closed,
 );
 export type Heard = Static<typeof Heard>;
-/** To the agent itself, once its host has it. */
+/** Delivers a direct message from a host to its own agent. */
 export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notice);
 
-/** relay: its host holds the scope and passes it on; of a sealed one it reads nothing. */
+/** The host of a `relay` stores and forwards a scope, but cannot read it if it is encrypted. */
 export const ROLES = ['leader', 'member', 'observer', 'relay'] as const;
 export type FederationRole = (typeof ROLES)[number];
 const Role = Type.Unsafe<FederationRole>(Type.Enum([...ROLES]));
@@ -496,7 +519,7 @@ const Member = Type.Object(
     agent: Who,
     host: Who,
     key: PublicKey,
-    /** Where keys of a sealed scope are boxed for its host (X25519). */
+    /** The X25519 public key with which the keys of an encrypted scope are wrapped for this member's host. */
     box: Type.Optional(PublicKey),
     role: Role,
     trust: Permille,
@@ -511,30 +534,36 @@ export type Replica = Static<typeof Replica>;
 const Partition = Type.Union([
   Type.Object({ by: Type.Literal('hash'), count: Type.Integer({ minimum: 2, maximum: 1024 }) }, closed),
   Type.Object({ by: Type.Literal('type') }, closed),
-  /** For episodes: a part for each span of time. */
+  /** For episodes: one partition for each time bucket. */
   Type.Object({ by: Type.Literal('time'), bucket: Span }, closed),
-  /** By a tag that begins so: `team:` makes a part of each team. */
+  /** By tag prefix. For example, `team:` creates one partition for each team. */
   Type.Object({ by: Type.Literal('tag'), begins: Tag }, closed),
 ]);
 export type Partition = Static<typeof Partition>;
-/** How the hosts of a scope share it. What is left out stays as it was. */
+/** How a scope is placed on hosts. Omitted fields keep their current values. */
 const placing = {
-  /** How many hosts hold it, this one counted; the others take over when one of them is away. Null: all, as at first. */
+  /**
+   * The replication factor, including this host. Other hosts take over when a replica is down. Null (the default) means all
+   * hosts.
+   */
   factor: Type.Optional(or(Type.Integer({ minimum: 1, maximum: 1000 }))),
-  /** symmetric: everybody writes, as at first; primary: one host does, and the next one when it is away. */
+  /** `symmetric` (the default): every host writes. `primary`: one host writes, with failover to the next. */
   strategy: Type.Optional(Type.Enum(['symmetric', 'primary'])),
-  /** Parts of it are scopes of their own, each held by `factor` hosts. Null: new memories go into the scope itself. */
+  /**
+   * Splits the scope into partitions, each a scope of its own on `factor` hosts. With null, new memories go into the scope
+   * itself.
+   */
   partition: Type.Optional(or(Partition)),
 };
 export type Placing = Pick<Replicate, keyof typeof placing>;
 const Replicate = Type.Object(
   {
     scope: ScopeName,
-    /** Other hosts that hold it too. */
+    /** The other hosts that replicate the scope. */
     replicas: Type.Array(Replica, { maxItems: 1000 }),
-    /** Keys of hosts that wrote to it and are not met from here: what they said is taken from whoever brings it. */
+    /** Public keys of writers that this host does not sync with directly. Their operations are accepted from any peer. */
     authors: list(PublicKey, 1000),
-    /** It never leaves this region. Null: it may be anywhere; left out it stays as it was, like all that follows. */
+    /** The region that the data must not leave, or null for no restriction. If omitted, the current setting is kept. */
     region: Type.Optional(or(Tag)),
     ...placing,
   },
@@ -543,7 +572,7 @@ const Replicate = Type.Object(
 export type Replicate = Static<typeof Replicate>;
 export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate);
 
-/** Trust in what others say; numbers are thousandths, times ms. */
+/** How much other agents' memories are trusted. Numbers are in thousandths, and times in ms. */
 const TrustRules = Type.Union([
   Type.Object({ model: Type.Literal('uniform'), trust: Permille }, closed),
   Type.Object({ model: Type.Literal('per-agent'), agents: recordOf<number>(Permille), otherwise: Permille }, closed),
@@ -552,34 +581,39 @@ const TrustRules = Type.Union([
     closed,
   ),
   Type.Object({ model: Type.Literal('transitive'), decay: Permille, hops: Type.Integer({ minimum: 1, maximum: 8 }) }, closed),
-  /** What all who vouch for others think together, beginning with those who are trusted beforehand; the best one has 1000. */
+  /**
+   * EigenTrust: global trust computed from the agents' ratings of each other, seeded by `pretrusted`. The most trusted agent gets
+   * 1000.
+   */
   Type.Object({ model: Type.Literal('eigen-trust'), pretrusted: Type.Array(Who, { minItems: 1, maxItems: 64 }) }, closed),
 ]);
 export type TrustRules = Static<typeof TrustRules>;
 const Federate = Type.Object(
   {
     name: Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,62}$' }),
-    /** Who may join, beside who founds it. */
+    /** The agents that may join, besides the founder. */
     members: Type.Array(Type.Object({ agent: Who, role: Role, trust: Permille }, closed), { maxItems: 256 }),
     trust: TrustRules,
     region: Type.Optional(or(Tag)),
     ...placing,
-    /** What is said is readable for members alone, whoever holds it. Who joins later reads `all`, or what comes `later`. */
+    /**
+     * Encrypts the content so that only members can read it. New members can read `all` of it, or only what is written `later`.
+     */
     sealed: Type.Optional(Type.Enum(['all', 'later'])),
   },
   closed,
 );
 const Join = Type.Object(
   {
-    /** As `federate` answered it: its name and who founded it. */
+    /** The id that `federate` returned, made of the federation's name and its founder. */
     federation: Key,
     role: Role,
-    /** The host where it is led; left out: those that discovery finds. */
+    /** The host of the federation's leader. By default it is found by discovery. */
     via: Type.Optional(Who),
   },
   closed,
 );
-/** From the host of who wants to join to the host where the federation is led. */
+/** A request to join, sent from the applicant's host to the leader's host. */
 const Application = Type.Object({ federation: Key, member: Member }, closed);
 const Joined = Type.Object({ federation: Key, agent: Who, accepted: Type.Boolean(), reason: or(Word), region: or(Tag) }, closed);
 export type Joined = Static<typeof Joined>;
@@ -588,14 +622,16 @@ const Govern = Type.Object(
   {
     federation: Key,
     change: Type.Union([
-      /** He may join; who has a role already gets this one. */
+      /** Allows an agent to join, or changes the role of an existing member. */
       Type.Object({ invite: Who, role: Role, trust: Permille }, closed),
-      /** He is in it from now on, with keys that somebody brought by hand. One agent may speak from several hosts so. */
+      /** Adds a member directly, with keys that were exchanged out of band. This also lets one agent act from several hosts. */
       Type.Object({ admit: Member }, closed),
-      /** An agent, or one host. What it wrote and others had by then stands; nothing later counts, whenever it arrives. */
+      /**
+       * Revokes an agent or one host. Its writes that others had already received remain valid, and all later ones are ignored.
+       */
       Type.Object({ revoke: Who }, closed),
       Type.Object({ trust: TrustRules }, closed),
-      /** A sealed federation gets a new key: what was written before stays readable for who could read it. */
+      /** Rotates an encrypted federation's key. Earlier content stays readable with the old key. */
       Type.Object({ rekey: Type.Literal(true) }, closed),
     ]),
   },
@@ -604,29 +640,32 @@ const Govern = Type.Object(
 export const FederateIntent: Contract<Static<typeof Federate>> = builtInContract('memory.intent.federate.v1', Federate);
 export const JoinIntent: Contract<Static<typeof Join>> = builtInContract('memory.intent.join.v1', Join);
 export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract('memory.intent.apply.v1', Application);
-/** From the host where it is led to that of who wants to join. */
+/** The reply to a request to join, sent from the leader's host to the applicant's host. */
 export const JoinedEvent: Contract<Joined> = builtInContract('memory.event.joined.v1', Joined);
-/** The same to the agent itself, and to who listens. */
+/** Forwards that reply to the agent itself and to any listeners. */
 export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notice);
 export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract('memory.intent.leave.v1', Leave);
 export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract('memory.intent.govern.v1', Govern);
 
 const Verify = Type.Object(
-  { id: EngramId, instance, holds: Type.Boolean(), /** What was checked, and how: a command, a source. */ check: Text },
+  { id: EngramId, instance, holds: Type.Boolean(), /** What was checked and how, such as a command or a source. */ check: Text },
   closed,
 );
-/** Evidence about who said it: by somebody else than the author, once for each claim. */
+/**
+ * Confirms or refutes a memory, as evidence for its author's reputation. It must come from another agent, and counts once for
+ * each claim.
+ */
 export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract('memory.intent.verify.v1', Verify);
 
 const soft = { durability: 'ephemeral', journal: 'none' } as const;
 
-/** Logs that a replica knows of and how long they are: what somebody withholds is known of all the same. */
+/** The operation logs that a replica knows of and their lengths. Gossiping these reveals operations that a peer withholds. */
 const Heads = Type.Object({ scope: ScopeName, heads: Bytes(65_536) }, closed);
 export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, soft);
 
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
 const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
-/** Asked by who lacks operations that were cut everywhere else: one part after the other. */
+/** Requests one part of a snapshot. Sent by a replica that lacks operations which the others have compacted. */
 export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract('memory.intent.snapshot.v1', Snapshot, soft);
 export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContract(
   'memory.event.snapshot.v1',
@@ -634,7 +673,9 @@ export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContr
   soft,
 );
 
-/** one: another host has it; quorum: more than half of all that hold the scope, this one counted; all: every one. */
+/**
+ * How many replicas must have a write. `one`: one other host. `quorum`: a majority, including this host. `all`: every replica.
+ */
 const LEVELS = ['one', 'quorum', 'all'] as const;
 export type ConsistencyLevel = (typeof LEVELS)[number];
 const Await = Type.Object(
@@ -643,6 +684,6 @@ const Await = Type.Object(
 );
 const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
 export type Reached = Static<typeof Reached>;
-/** Tells when what was learned is held by so many hosts, or that time ran out before. */
+/** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */
 export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, soft);
 export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract('memory.event.reached.v1', Reached, soft);

@@ -1,18 +1,24 @@
 /**
- * An operation of the mesh from its beginning to its result. Agents are dense numbers and travel in columns: one message tells, or
- * speaks for, all agents of a host in one tick, never one agent. Spans end in `_ms` or `_us`. Every instant is on the clock of whoever hears
- * it: the sender, who knows how far the two are apart, has translated it.
+ * The messages of a mesh operation, in which many agents prepare and then commit at one target time T. Each agent is instructed
+ * ahead of T by its *lead*, the time that it is expected to need. An invited agent's part is its *slot*, which a *standby* agent
+ * may fill instead.
  *
- *   asker ─begin─▶ orchestrator ─instruct, turn─▶ coordinators ─prepare, retime─▶ hosts
- *   asker ◀result─ orchestrator ◀─────tally────── coordinators ◀prepared, committed─ hosts
+ *   caller ─begin─▶ orchestrator ─instruct, turn─▶ coordinators ──prepare, retime──▶ hosts
+ *   caller ◀result─ orchestrator ◀─────tally────── coordinators ◀prepared, committed─ hosts
+ *
+ * Agents are dense integers, and their data travels in parallel arrays (columns), so that one message covers all agents of a host
+ * in one tick. Durations end in `_ms` or `_us`. Timestamps are on the receiver's clock, converted with the measured clock offset.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, Span, Text, Time, Who, Word } from './words.ts';
 
-/** Rows of one message: 30,000 agents of a host in one tick are eight messages, and none is handled for longer than a millisecond. */
+/** The most rows in one message. 30,000 agents then take eight messages, and none takes over a millisecond to handle. */
 export const ROWS_MAX = 4_096;
-/** Characters of an answer in a message. A longer answer of a module travels beside the bus; the message carries a stand-in. */
+/**
+ * The most characters of an answer in a message. A longer answer from an agent's module bypasses the bus, and the message carries
+ * a placeholder.
+ */
 export const ANSWER_MAX = 200;
 const ANSWERS_MAX = 32;
 const PHASES_MAX = 8;
@@ -52,16 +58,16 @@ const Outcomes = Type.Object(
 );
 export type Outcomes = Static<typeof Outcomes>;
 
-/** Who is invited: everybody but people, narrowed by each field that is there. */
+/** Selects the invited agents. The default is all except people, and each field narrows the selection. */
 const Where = Type.Object(
   {
-    /** Everybody has one: a coordinator is no lead, a member neither. */
+    /** Roles are exclusive: a coordinator is not also a cluster lead or a member. */
     role: Type.Optional(Type.Enum(['coordinator', 'lead', 'member'])),
     classes: Type.Optional(Classes),
     sectors: Type.Optional(Type.Array(Count, { maxItems: 4_096 })),
     clusters: Type.Optional(Type.Array(Count, { maxItems: ROWS_MAX })),
     agents: Type.Optional(Agents),
-    /** So many of them, spread over the mesh. */
+    /** Invites only this many of the matching agents, spread over the mesh. */
     sample: Type.Optional(Count),
   },
   closed,
@@ -77,31 +83,39 @@ const Begin = Type.Object(
     strategy: Type.Enum(['gather', 'pipelined', 'wave', 'parallel', 'priority-first', 'direct', 'pipeline']),
     where: Type.Optional(Where),
     needs: Type.Optional(Needs),
-    /** Of a pipeline: what each stage has to be able to do, in order. From the second on, the payload says in `before` what the last one
-     *  answered. */
+    /**
+     * For a pipeline, the capabilities that each stage needs, in order. A later stage finds the previous stage's answer in the
+     * payload's `before`.
+     */
     stages: Type.Optional(Type.Array(Needs, { minItems: 1, maxItems: 16 })),
     verb: MeshVerb,
     payload: Type.Unknown(),
-    /** How heavy the payload is: 0 usual, 4 heavy; for class D the tokens of its prompt, which say more. */
+    /**
+     * The payload's relative cost: 0 is normal and 4 is heavy. For class D (GPU) agents, the prompt's `tokens` give a better
+     * estimate.
+     */
     weight: Type.Optional(Units),
     tokens: Type.Optional(Units),
-    /** T itself; without it the first T at which `share` is ready. */
+    /** The target time T. Default: the earliest time at which `share` of the agents can be ready. */
     target: Type.Optional(Time),
     share: Type.Optional(Permille),
-    /** What a slot costs that is late, where one that waits for T costs 1: how early agents are told follows from it. Default 32. */
+    /** The cost of an agent being late, relative to a cost of 1 for being early. It determines the leads. Default: 32. */
     late_cost: Type.Optional(Type.Integer({ minimum: 1, maximum: 999 })),
-    /** Half of the window around T in which a commit counts. */
+    /** A commit counts if it is within this time before or after T. */
     window_ms: Type.Optional(Span),
     minimum: Type.Optional(Permille),
     timeout_ms: Type.Optional(Span),
-    /** 0 background, 1 usual, 2 urgent, 3 critical. */
+    /** 0 is background, 1 normal, 2 urgent and 3 critical. */
     priority: Type.Optional(Type.Enum([0, 1, 2, 3])),
-    /** What cannot begin yet is refused after this; without it, it begins whenever the mesh is better. */
+    /**
+     * How long an operation that cannot start yet may be queued before it is refused. By default it waits until the mesh
+     * recovers.
+     */
     waits_ms: Type.Optional(Span),
-    /** A person who said yes, where the mode of the mesh asks for one. */
+    /** The person who approved the operation, if the mesh's current mode requires approval. */
     approved_by: Type.Optional(Who),
     timing: Type.Optional(Timing),
-    /** How long the slowest agents are waited for once the quorum is reached, at least. Absent: until the deadline. */
+    /** The minimum time to wait for the slowest agents after the quorum is reached. Default: until the deadline. */
     grace_ms: Type.Optional(Span),
     /** Standby calls allowed, per thousand agents. Always set for agents that run a module; synthetic ones need no budget. */
     hedge: Type.Optional(Permille),
@@ -113,14 +127,17 @@ const Begin = Type.Object(
 export type Begin = Static<typeof Begin>;
 export type Where = Static<typeof Where>;
 
-/** What every coordinator hears: about 100 bytes and the payload, however many agents it is for. */
+/**
+ * The orchestrator's instruction to every coordinator. It is about 100 bytes plus the payload, regardless of the number of
+ * agents.
+ */
 const Instruct = Type.Object(
   {
     operation: Key,
     epoch: Count,
     target: Time,
     window_ms: Span,
-    /** Quantile of the leads, in thousandths. */
+    /** The quantile of each agent's latency that is used as its lead, in thousandths. */
     tau: Permille,
     weight: Units,
     tokens: Units,
@@ -128,7 +145,7 @@ const Instruct = Type.Object(
     payload: Type.Unknown(),
     where: Where,
     needs: Type.Optional(Needs),
-    /** A coordinator that is silent: for whoever is the second parent of its clusters. */
+    /** An unresponsive coordinator whose clusters the receiver takes over as their backup. */
     stands_in_for: Type.Optional(Count),
     priority: Count,
     timing: Type.Optional(Timing),
@@ -149,9 +166,9 @@ const Prepare = Type.Object(
     payload: Type.Unknown(),
     weight: Units,
     tokens: Units,
-    /** Agents as runs: first, how many, first, how many. All of a host are a few numbers. */
+    /** The agents in run-length encoding: first agent, count, first agent, count, and so on. */
     runs: Type.Array(Count, { maxItems: ROWS_MAX }),
-    /** For standbys, by agent in the order of the runs: whose slot it is. */
+    /** For standbys, the agent whose slot each one fills, in the order of `runs`. */
     stands_for: Type.Optional(Agents),
     timing: Type.Optional(Timing),
   },
@@ -165,15 +182,15 @@ const Prepared = Type.Object(
     epoch: Count,
     agents: Agents,
     stands_for: Type.Optional(Agents),
-    /** Received minus `sent`. */
+    /** For each agent, the time of receipt minus the `sent` of the prepare message. */
     forward_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
     wait_us: Column,
     service_us: Column,
-    /** By how much the clocks by which they will commit may be off that of their host. */
+    /** An upper bound on the offset between these agents' clocks and their host's. */
     bound_us: Count,
-    /** Indexes into the columns of those who heard and cannot. */
+    /** The column indexes of the agents that received the instruction but cannot carry it out. */
     conflicts: Type.Optional(Column),
-    /** To a question: a text for each agent. */
+    /** For a question, each agent's answer. */
     answers: Type.Optional(Type.Array(Type.String({ maxLength: ANSWER_MAX }), { maxItems: ROWS_MAX })),
   },
   closed,
@@ -186,9 +203,9 @@ const Committed = Type.Object(
     epoch: Count,
     agents: Agents,
     stands_for: Type.Optional(Agents),
-    /** After T, on the own clock; negative: before. */
+    /** Each agent's commit time minus T, on its own clock. Negative if it was early. */
     off_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
-    /** Of those whom a recount was about: their agents are not at it, and nothing will come. */
+    /** In reply to a recount, the slots whose agents are not working on the operation and will never report. */
     nothing: Type.Optional(Agents),
     /** Two-phase operations; none of these is in `agents`. Prepared agents whose `abort` ran after an ABORT. */
     aborted: Type.Optional(Agents),
@@ -201,11 +218,14 @@ const Committed = Type.Object(
 );
 export type Committed = Static<typeof Committed>;
 
-/** To a host, when everybody's word should be in and some is not: whoever committed in these slots says so again, and who is not even
- *  at it is named. */
+/**
+ * Asks a host about slots whose commit reports are overdue. The host reports their commits again, and lists the slots that no
+ * agent is working on.
+ */
 const Recount = Type.Object({ operation: Key, owners: Agents }, closed);
 export type Recount = Static<typeof Recount>;
 
+/** The orchestrator's decision, sent to the coordinators: move T (`SLIDE`), abort or commit. */
 const Turn = Type.Object(
   {
     operation: Key,
@@ -217,14 +237,14 @@ const Turn = Type.Object(
 );
 export type Turn = Static<typeof Turn>;
 
-/** To a host what a turn is to a coordinator. */
+/** Forwards a `Turn` from a coordinator to a host. `STAND_DOWN` cancels only the listed agents. */
 const Retime = Type.Object(
   {
     operation: Key,
     epoch: Count,
     action: Type.Enum(['SLIDE', 'ABORT', 'STAND_DOWN', 'COMMIT']),
     target: Time,
-    /** Who stands down, and for whom they would have committed. */
+    /** The agents that stand down, and the slots that they would have filled. */
     agents: Type.Optional(Agents),
     stands_for: Type.Optional(Agents),
   },
@@ -237,15 +257,15 @@ const Answers = Type.Array(
   { maxItems: ANSWERS_MAX },
 );
 
-/** Running totals of one coordinator: the last one it sent is all of it. */
+/** One coordinator's cumulative counts for an operation. Each tally replaces the previous one. */
 const Tally = Type.Object(
   {
     operation: Key,
     epoch: Count,
-    /** Whose sectors these are, and who speaks for them: another one where it was silent. */
+    /** `coordinator` owns the counted sectors. `by` is the sender, which differs if a backup has taken over. */
     coordinator: Count,
     by: Count,
-    /** Goes up with each; an older one says nothing. */
+    /** Increases with each tally, so that the receiver can ignore older ones. */
     sequence: Count,
     invited: Count,
     ready: Count,
@@ -255,15 +275,18 @@ const Tally = Type.Object(
     abstained: Count,
     committed: Count,
     extra: Count,
-    /** The last of those in transit are expected by then, and the last word about a commit. */
+    /** When the last agents still in transit should be ready, and when the last commit report should have arrived. */
     ready_at: Time,
     heard_at: Time,
-    /** Ready, and nothing is known of their commit yet; committed, and not in the window. */
+    /**
+     * `unheard` counts ready agents whose commit has not been reported yet, and `outside` those that committed outside the
+     * window.
+     */
     unheard: Type.Optional(Count),
     outside: Type.Optional(Count),
     outcomes: Type.Optional(Outcomes),
     answers: Type.Optional(Answers),
-    /** Where nobody could be invited. */
+    /** The reason, if no agent could be invited. */
     why: Type.Optional(Text),
   },
   closed,
@@ -276,7 +299,7 @@ const Phase = Type.Object(
     status: Type.Enum(['SUCCESS', 'PARTIAL', 'ABORTED']),
     target: Time,
     took_ms: Span,
-    /** Of those who are invited, so many of a thousand have to commit. */
+    /** The share of the invited agents that must commit, in thousandths. */
     minimum: Type.Optional(Permille),
     invited: Count,
     ready: Count,
@@ -286,7 +309,7 @@ const Phase = Type.Object(
     abstained: Count,
     committed: Count,
     extra: Count,
-    /** As many were counted on when the last word before T was due. */
+    /** The number of commits that was predicted at the last decision point before T. */
     forecast: Count,
     outcomes: Type.Optional(Outcomes),
     why: Text,
@@ -299,7 +322,7 @@ const Result = Type.Object(
   {
     operation: Key,
     status: Type.Enum(['SUCCESS', 'PARTIAL', 'FAILED_AT_SECTOR', 'COMPLETE', 'ABORTED', 'REFUSED']),
-    /** What to do next; empty where there is nothing to do. */
+    /** Advice on what to do next, or empty if no action is needed. */
     recommendation: Text,
     decision: Type.Enum(['PROCEED', 'WAIT', 'RESOLVE_CONFLICTS', 'RETRY']),
     confidence: Permille,
@@ -313,7 +336,7 @@ export type Result = Static<typeof Result>;
 
 const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
-/** Whoever asks again for the same operation gets its result again, from the room: no deed that a host may keep from it. */
+/** Has no idempotency key, because a repeated request must reach the actor, which replies with the operation's result again. */
 export const BeginIntent: Contract<Begin> = builtInContract('mesh.intent.begin.v1', Begin);
 export const InstructIntent: Contract<Instruct> = builtInContract('mesh.intent.instruct.v1', Instruct, {
   ...light,

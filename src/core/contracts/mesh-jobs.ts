@@ -1,6 +1,7 @@
 /**
- * Work that takes minutes and more: a program that is run for an agent, or a question to a person. Asked once and answered once, however long
- * it takes; never part of an operation of milliseconds. People are named, and seats of class F are theirs.
+ * Contracts for mesh jobs: long-running work that is either a program run for an agent or a question to a person. A job is
+ * assigned once and answered once, outside the millisecond-scale mesh operations. People are known by name and occupy the agent
+ * slots of class F.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -9,7 +10,10 @@ import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
 
 const Capabilities = Type.Array(Word, { maxItems: 32 });
 const Minute = Type.Integer({ minimum: 0, maximum: 1_440 });
-/** Local time minus UTC, now: rooms know no time zones, and summers end. */
+/**
+ * The current offset of local time from UTC, in minutes. The sender supplies it, because actors know no time zones or daylight
+ * saving rules.
+ */
 const Offset = Type.Integer({ minimum: -1_440, maximum: 1_440 });
 const Day = Type.Integer({ minimum: 0, maximum: 6 });
 
@@ -17,11 +21,14 @@ const OnCall = Type.Object(
   {
     name: Word,
     agent: Agent,
-    /** What this person may be asked for. */
+    /** The capabilities for which this person may be asked. */
     capabilities: Capabilities,
-    /** Of these, where the answer is yes without asking. */
+    /** The subset that the person has approved in advance, so that they need not be asked. */
     consents: Capabilities,
-    /** Days from Sunday, minutes of the local day; one that ends before it begins goes over midnight. None: off call. */
+    /**
+     * On-call hours. Days count from Sunday (0), and `from` and `to` are minutes of the local day. A window with `to` before
+     * `from` spans midnight. An empty list means off call.
+     */
     windows: Type.Array(Type.Object({ days: Type.Array(Day, { maxItems: 7 }), from: Minute, to: Minute }, closed), {
       maxItems: 16,
     }),
@@ -35,11 +42,11 @@ const Assign = Type.Object(
   {
     text: Text,
     capability: Word,
-    /** Whose program does it; absent: a person is asked. */
+    /** The agent whose program does the job. If absent, a person is asked. */
     agent: Type.Optional(Agent),
-    /** All who are on call are asked at once, not one after another. */
+    /** Asks everyone on call at once instead of one after another. */
     everybody: Type.Optional(Type.Boolean()),
-    /** Of the halt record: a halt of one of these ends it. */
+    /** Halt scopes. A halt of any of them ends the job. */
     scopes: Type.Array(Key, { maxItems: 8 }),
     answer_by: Time,
     offset_min: Offset,

@@ -1,6 +1,10 @@
 /**
- * What keeps a mesh together between operations: the pulse from above, heartbeats and summaries upward, conflicts, restored agents,
- * and what an operator says. Agents are dense numbers in columns; instants are host ms.
+ * The messages that maintain a mesh between operations: heartbeats and summaries, topology changes, conflicts, agent restarts and
+ * operator commands. The orchestrator directs coordinators, each coordinator manages sectors of clusters of agents, and hosts run
+ * the agents.
+ *
+ * Agents are dense integers, and their data travels in parallel arrays (columns). Times are host time in ms. An agent's
+ * *impedance*, or *lead*, is how long before a target time it must be instructed in order to be ready.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -9,7 +13,7 @@ import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
 
 const SECTORS_MAX = 4_096;
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });
-/** Bucket, count, bucket, count. */
+/** A quantile sketch as a flat list of (bucket, count) pairs. */
 const Sketch = Type.Array(Count, { maxItems: 1_024 });
 const BySector = Type.Array(Count, { maxItems: SECTORS_MAX });
 export const MeshMode = Type.Enum(['FULL', 'DEGRADED_LIGHT', 'DEGRADED_MODERATE', 'DEGRADED_SEVERE', 'EMERGENCY']);
@@ -21,15 +25,18 @@ export const ConflictType = Type.Enum([
   'HASH_MISMATCH',
 ]);
 
-/** Once a second from the orchestrator to coordinators. Who misses it goes on by itself. */
+/** The orchestrator's heartbeat to the coordinators, once a second. A coordinator that misses it continues autonomously. */
 const Pulse = Type.Object({ at: Time, mode: MeshMode, frozen: Type.Array(Key, { maxItems: 256 }) }, closed);
 export type Pulse = Static<typeof Pulse>;
 
-/** Once a second from a coordinator to its hosts: the way there of a clock exchange, answered by the host's state. */
+/**
+ * A coordinator's heartbeat to its hosts, once a second. With the `HostState` reply it forms a round trip that measures the clock
+ * offset.
+ */
 const Beat = Type.Object({ coordinator: Count, at: Time }, closed);
 export type Beat = Static<typeof Beat>;
 
-/** Agents that join, in the order of their numbers: every coordinator comes to the same topology. */
+/** Adds agents to the mesh. Coordinators apply these messages in the order of `number`, so all arrive at the same topology. */
 const Grow = Type.Object(
   {
     number: Count,
@@ -42,53 +49,61 @@ const Grow = Type.Object(
 );
 export type Grow = Static<typeof Grow>;
 
-/** To a host: these agents live there from now on, and no others. As runs: first, how many. */
+/** Replaces the set of agents that a host runs. `runs` is a flat list of (first agent, count) pairs. */
 const Adopt = Type.Object({ number: Key, runs: Type.Array(Count, { maxItems: ROWS_MAX }) }, closed);
 export type Adopt = Static<typeof Adopt>;
 
-/** Between coordinators: these clusters live on other hosts now. */
+/** Tells other coordinators that these clusters have moved to these hosts. */
 const Moved = Type.Object({ number: Key, clusters: Column, hosts: Column }, closed);
 export type Moved = Static<typeof Moved>;
 
-/** Once a second from a host to each coordinator, for all agents on it: numbered by their order on this host. */
+/**
+ * A host's report on all its agents, sent to each coordinator once a second. Agents are indexed by their position on the host.
+ */
 const HostState = Type.Object(
   {
     host: Count,
     sequence: Count,
     at: Time,
-    /** The `at` of the last beat, and when it came, on the own clock; 0: none yet. */
+    /** The `at` of the latest `Beat`, and its arrival time on the host's clock. 0 if none has arrived. */
     beat_at: Time,
     beat_heard: Time,
-    /** What whoever disciplines its clock promises; absent: nobody does. On one machine there is one clock. */
+    /**
+     * The error bound that the host's clock synchronization guarantees. Absent if there is none, as on a single machine with one
+     * clock.
+     */
     clock_bound_us: Type.Optional(Count),
     agents: Count,
     wake_late_us: Count,
-    /** A bit for each agent, the lowest first, in base 64. */
+    /** A base64 bitmap of the live agents, least significant bit first. */
     alive: Type.String({ maxLength: 180_000 }),
-    /** Of those that changed since the last one, at most `ROWS_MAX`; the rest comes with the next. */
+    /** Columns for the agents that changed since the previous report. Rows beyond `ROWS_MAX` follow in the next report. */
     index: Column,
     depth: Column,
     age_ms: Column,
-    /** First 32 bits of the hash of the loaded context; 0: none. */
+    /** The first 32 bits of the hash of each agent's loaded context, or 0 if it has none. */
     context: Column,
   },
   closed,
 );
 export type HostState = Static<typeof HostState>;
 
-/** From whoever runs the hosts, when one has ended: long before it would be missed. It is started anew. */
+/** Sent by the hosts' supervisor as soon as a host exits, well before its heartbeats would time out. The host is restarted. */
 const HostEnded = Type.Object(
   {
     host: Count,
     why: Text,
-    /** Whose program held it up. */
+    /** The agent whose program blocked the host. */
     agent: Type.Optional(Agent),
   },
   closed,
 );
 export type HostEnded = Static<typeof HostEnded>;
 
-/** Open conflicts that somebody has to look at, because they are critical or their time is over; of the most urgent what it is about. */
+/**
+ * The number of open conflicts that need an operator because they are critical or overdue, with the details of the most urgent
+ * one.
+ */
 const Urgent = Type.Object(
   {
     count: Type.Integer({ minimum: 1 }),
@@ -105,17 +120,20 @@ const Urgent = Type.Object(
 );
 export type Urgent = Static<typeof Urgent>;
 
-/** All that a mesh is made of is in a file. */
+/** Reports that a full backup of the mesh was written. */
 const BackedUp = Type.Object({ at: Time }, closed);
 export type BackedUp = Static<typeof BackedUp>;
 
-/** Somewhat more often than once a second, so that nobody reads what is older than that: what a coordinator knows, by sector. */
+/**
+ * A coordinator's summary of its sectors. It is sent slightly more often than once a second, so it is never more than a second
+ * old.
+ */
 const RegionState = Type.Object(
   {
     coordinator: Count,
     sequence: Count,
     at: Time,
-    /** The `at` of the last pulse, and when it came, on the own clock; 0: none yet. */
+    /** The `at` of the latest `Pulse`, and its arrival time on the coordinator's clock. 0 if none has arrived. */
     pulse_at: Time,
     pulse_heard: Time,
     sectors: BySector,
@@ -126,16 +144,16 @@ const RegionState = Type.Object(
     impedance_ms: BySector,
     open_sectors: BySector,
     open_clusters: Column,
-    /** Slower than twice their usual selves; not to be predicted. */
+    /** `anomalies` counts agents that are over twice as slow as usual, and `unstable` those whose latency is unpredictable. */
     anomalies: Count,
     unstable: Count,
-    /** Leads in ms by class, as bucket and count of a mergeable sketch. */
+    /** The distribution of leads in ms, as one sketch for each agent class. */
     leads: Type.Array(Sketch, { minItems: 6, maxItems: 6 }),
-    /** The same by sector, merged from those of its clusters; every 10 s. */
+    /** The distribution of leads for each sector, merged from its clusters. Sent every 10 s. */
     sector_leads: Type.Optional(Type.Array(Sketch, { maxItems: SECTORS_MAX })),
     conflicts_hour: Count,
     escalated: Type.Optional(Urgent),
-    /** What an operator keeps classes from: `D from inference`. */
+    /** The capabilities that an operator has excluded for a class, such as `D from inference`. */
     excluded: Type.Optional(Type.Array(Text, { maxItems: 256 })),
     /** The agent with the smallest impedance for each capability. */
     best: Type.Array(Type.Object({ capability: Word, agent: Agent, score: Count }, closed), { maxItems: 64 }),
@@ -148,13 +166,13 @@ const Conflict = Type.Object(
   {
     agent: Agent,
     type: ConflictType,
-    /** Steps of divergence, or agents concerned. */
+    /** The size of the conflict: steps of divergence, or the number of affected agents. */
     extent: Count,
     expected: Text,
     received: Text,
-    /** First 32 bits of the hash of its context. */
+    /** The first 32 bits of the hash of the agent's context. */
     context: Count,
-    /** For a mismatch of capabilities: the one that was asked for. */
+    /** For `CAPABILITY_MISMATCH`, the capability that was requested. */
     capability: Type.Optional(Word),
   },
   closed,
@@ -163,22 +181,25 @@ export type Conflict = Static<typeof Conflict>;
 const Conflicts = Type.Object({ operation: Key, conflicts: Type.Array(Conflict, { minItems: 1, maxItems: 256 }) }, closed);
 export type Conflicts = Static<typeof Conflicts>;
 
-/** From a coordinator upward: what a sector cannot settle, or what concerns the whole mesh. */
+/** A coordinator escalates a problem that one sector cannot resolve or that affects the whole mesh. */
 const Escalated = Type.Object(
   { coordinator: Count, id: Key, at: Time, subject: Word, priority: Count, reason: Text, resolve_by: Time },
   closed,
 );
 export type Escalated = Static<typeof Escalated>;
 
-/** Start these anew, with the context of a peer whose hash is known to be good; `stop` first, so that none runs twice. */
+/** Restarts agents with the context of a peer whose hash is known to be good. Each is stopped first, so that none runs twice. */
 const Restore = Type.Object(
   {
     id: Key,
     agents: Agents,
-    /** What their peers know. A host whose agents have to hear it first answers with 0. */
+    /** The context hash that their peers have. A host replies with 0 for agents that have yet to load it. */
     context: Count,
     from: Type.Optional(Agent),
-    /** Also who is alive gets it: what it knows is wrong. Without it one that was only out of reach keeps what it knows. */
+    /**
+     * Reloads the context of live agents too, because theirs is wrong. Otherwise an agent that was merely unreachable keeps its
+     * context.
+     */
     reload: Type.Optional(Type.Boolean()),
   },
   closed,
@@ -209,7 +230,7 @@ const Operate = Type.Object(
     count: Type.Optional(Type.Integer({ minimum: 1, maximum: 1_048_576 })),
     agent_class: Type.Optional(Type.Enum(['A', 'B', 'C', 'D', 'E', 'F'])),
     where: Type.Optional(Type.Enum(['existing', 'new'])),
-    /** Of a conflict: how somebody settled it. */
+    /** When resolving a conflict, how the operator settled it. */
     note: Type.Optional(Text),
   },
   closed,
@@ -221,7 +242,10 @@ const light = { durability: 'ephemeral', journal: 'none', signing: 'session', tt
 export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, light);
 export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, light);
 export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
-/** Each replaces the one before; two of one millisecond have the same number. */
+/**
+ * Each message replaces the previous one. `number` is not used as an idempotency key, because two in the same millisecond share
+ * it.
+ */
 export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
 export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });
 export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, light);
@@ -234,5 +258,5 @@ export const RestoreIntent: Contract<Restore> = builtInContract('mesh.intent.res
   idempotency: 'id',
 });
 export const RestoredEvent: Contract<Restored> = builtInContract('mesh.event.restored.v1', Restored);
-/** Said to the orchestrator, which tells the coordinators. */
+/** An operator's command to the orchestrator, which forwards it to the coordinators. */
 export const OperateIntent: Contract<Operate> = builtInContract('mesh.intent.operate.v1', Operate, { signing: 'each' });

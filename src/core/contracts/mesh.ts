@@ -1,4 +1,8 @@
-/** What coordinators, clusters and agents of a mesh say: heartbeat, coordinate, acknowledge, circuit, freeze. Times are host ms. */
+/**
+ * The contracts of the mesh, in which thousands of agents act at one target time. This file has the per-agent messages
+ * (heartbeat, coordinate, acknowledge, circuit and freeze) and re-exports the rest. An agent's *impedance* is how long before the
+ * target time it must be instructed in order to be ready. Times are host time in ms.
+ */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Who, Word } from './words.ts';
@@ -7,12 +11,13 @@ export * from './mesh-arrival.ts';
 export * from './mesh-jobs.ts';
 export * from './mesh-state.ts';
 
+/** An agent's class, which sets its expected latency: A edge, B serverless, C persistent, D GPU, E local, F people. */
 export const ImpedanceClass = Type.Enum(['A', 'B', 'C', 'D', 'E', 'F']);
 const Level = Type.Enum(['cluster', 'sector', 'global']);
-/** 1 ready, 0 transit, -1 conflict. */
+/** An agent's state in an operation: 1 is ready, 0 in transit and -1 in conflict. */
 export const Trinary = Type.Enum([1, 0, -1]);
 
-/** Agents of one cluster in one message; the next ones are told by another lead. */
+/** The most agents of a cluster in one message. Another cluster lead instructs the rest. */
 const COMPENSATED_MAX = 128;
 
 const Impedance = Type.Object(
@@ -20,7 +25,7 @@ const Impedance = Type.Object(
     agent_class: ImpedanceClass,
     sector_id: Key,
     cluster_id: Key,
-    /** Rolling average of the round trip, of the processing, and what waits. */
+    /** Rolling averages of the round-trip time and the processing time, followed by the queue depth. */
     current_latency_ms: Span,
     current_processing_ms: Span,
     current_queue_depth: Count,
@@ -56,7 +61,7 @@ const Coordinate = Type.Object(
 const ConflictDetail = Type.Object(
   {
     type: Type.Enum(['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH']),
-    /** How far apart: steps of divergence, or agents concerned. */
+    /** The size of the conflict: steps of divergence, or the number of affected agents. */
     extent: Count,
     detail: Text,
   },
@@ -84,7 +89,7 @@ const Circuit = Type.Object(
 const Freeze = Type.Object(
   {
     scope: Level,
-    /** Absent: everything in the scope. */
+    /** If absent, everything at the level of `scope` is frozen. */
     target_id: Type.Optional(Key),
     preserve_state_to: Type.String({ minLength: 1, maxLength: 1024 }),
   },
@@ -107,28 +112,30 @@ export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.eve
 export const CircuitEvent: Contract<Static<typeof Circuit>> = builtInContract('mesh.event.circuit.v1', Circuit, {
   orderingKey: 'target_id',
 });
-/** No new work; work in hand finishes, state is kept, the same operator thaws. */
+/** Stops new work. Running work finishes and state is preserved, until the same operator lifts the freeze. */
 export const FreezeIntent: Contract<Static<typeof Freeze>> = builtInContract('mesh.intent.freeze.v1', Freeze, {
   signing: 'each',
 });
 
-/** What a live host says of all its agents once a second. Data without a wire form: agents are numbered by the order in which the
- *  host announced them. */
+/**
+ * A host's report on all its agents, once a second. This is the in-memory form, not a wire contract. Agents are indexed in the
+ * order in which the host announced them.
+ */
 export interface HostHeartbeat {
-  /** Host time in ms, and a number that grows with each. */
+  /** The host time in ms, and a sequence number that increases with each heartbeat. */
   readonly at: number;
   readonly sequence: number;
-  /** A bit for each agent, the lowest first. */
+  /** A bitmap of the live agents, least significant bit first. */
   readonly alive: Uint8Array;
-  /** Of those that changed since the last one. */
+  /** One row for each agent that changed since the previous heartbeat. */
   readonly rows: readonly HostHeartbeatRow[];
-  /** How late the host's own timers fire, p99 in ms: part of the impedance of all its agents. */
+  /** The p99 lateness of the host's own timers, in ms. It adds to the impedance of all its agents. */
   readonly wakeLateMs: number;
 }
 
 export interface HostHeartbeatRow {
   readonly index: number;
   readonly queueDepth: number;
-  /** How old the depth was at `at`. */
+  /** How long before `at` the queue depth was measured. */
   readonly queueAgeMs: number;
 }

@@ -1,4 +1,7 @@
-/** Of the whole system: halt and resume, the audit trail and the dead letters of an agent. Whom they bind is governance's and the host's. */
+/**
+ * System-wide contracts for halting and resuming, audit entries, dead letter notices and alerts, and the legacy aliases of
+ * contract names. `core/governance` and `core/host` enforce halts.
+ */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Who, Word } from './words.ts';
@@ -6,7 +9,7 @@ import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Who, Word } fr
 const Scope = Type.Object(
   {
     kind: Type.Enum(['global', 'realm', 'sector', 'cluster', 'host', 'agent', 'venue', 'symbol', 'strategy', 'client']),
-    /** '' with `global` only. */
+    /** Empty only if `kind` is `global`. */
     target: Type.String({ maxLength: 256 }),
   },
   closed,
@@ -16,13 +19,13 @@ const Halt = Type.Object(
   {
     halt_id: Key,
     scope: Scope,
-    /** REDUCING: only what makes exposure smaller. HALTED: no new effects. KILLED: what runs is ended too. */
+    /** `REDUCING` allows only actions that reduce exposure. `HALTED` starts no new effects. `KILLED` also ends running ones. */
     level: Type.Enum(['REDUCING', 'HALTED', 'KILLED']),
-    /** Counts up for each scope; an older resume has no force. */
+    /** Increments for each scope. A resume for an older epoch has no effect. */
     epoch: Count,
     issued_by: Who,
     reason: Text,
-    /** Where state is kept for the post-mortem. */
+    /** Where to save state for the post-mortem. */
     preserve_state_to: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
   },
   closed,
@@ -32,12 +35,12 @@ const Resume = Type.Object(
   {
     halt_id: Key,
     scope: Scope,
-    /** Of the halt that it ends. */
+    /** The epoch of the halt to end. */
     epoch: Count,
     expires_at: Time,
-    /** Share of the scope that goes first: 10, 50, 100 of a hundred. */
+    /** The percentage of the scope to resume at this stage, such as 10, 50 or 100. */
     stage: Type.Integer({ minimum: 1, maximum: 100 }),
-    /** m of n roles, each by its own key. */
+    /** The m-of-n approvals. Each role signs with its own key. */
     approvals: Type.Array(Type.Object({ role: Word, signer: Who, signature: Signature }, closed), { minItems: 1, maxItems: 16 }),
   },
   closed,
@@ -46,7 +49,7 @@ const Resume = Type.Object(
 const Entry = Type.Object(
   {
     agent: Who,
-    /** What was done: the type of the message, or a word of the agent. */
+    /** The message type, or an action name that the agent chose. */
     action: Word,
     outcome: Word,
     policy_hash: Type.Optional(Sha256),
@@ -60,11 +63,11 @@ const reasons = Object.keys(REFUSALS) as RefusalReason[];
 const Letter = Type.Object(
   {
     agent: Who,
-    /** Of the message that was given up. */
+    /** The contract of the failed message. */
     contract: Word,
     reason: Type.Enum(reasons),
     detail: Text,
-    /** The message as it came, in base 64. */
+    /** The original message in base64. */
     original: Type.String({ maxLength: 262_144, pattern: '^[A-Za-z0-9+/]*={0,2}$' }),
     history: Type.Array(Type.Object({ at: Time, reason: Type.Enum(reasons), detail: Text }, closed), { maxItems: 16 }),
     waited_ms: Span,
@@ -74,46 +77,49 @@ const Letter = Type.Object(
 
 const Alert = Type.Object(
   {
-    /** A rule by its name: `dead-letters`. */
+    /** The name of the alert rule, such as `dead-letters`. */
     rule: Word,
     severity: Type.Enum(['page', 'ticket']),
     state: Type.Enum(['firing', 'resolved']),
-    /** Which of several, as Prometheus writes it: `{contract="x"}`; '' = there is one. */
+    /** Prometheus-style labels that distinguish alerts of one rule, such as `{contract="x"}`. Empty if the rule has none. */
     labels: Type.String({ maxLength: 512 }),
     detail: Text,
-    /** Where somebody finds what to do: file and heading. */
+    /** The file and heading of the runbook entry. */
     runbook: Type.String({ maxLength: 512 }),
   },
   closed,
 );
 export type Alert = Static<typeof Alert>;
-/** Something that somebody has to know began or ended. */
+/** An alert started firing or was resolved. */
 export const AlertEvent: Contract<Alert> = builtInContract('system.event.alert.v1', Alert);
 
 export type HaltAsked = Static<typeof Halt>;
-/** Any authorised signer halts, and each time anew: one too many does less harm than one that is taken for an old one. */
+/**
+ * Any authorized signer can halt. Halts have no idempotency key, because a redundant halt is safer than one dropped as a
+ * duplicate.
+ */
 export const HaltIntent: Contract<Static<typeof Halt>> = builtInContract('system.intent.halt.v1', Halt, { signing: 'each' });
-/** Resuming takes several. It never widens a scope. */
+/** Resuming needs several approvals, and never covers more than the halted scope. */
 export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('system.intent.resume.v1', Resume, {
   signing: 'each',
   risk: 'gated',
   ttlMax: 3_600_000,
 });
-/** Append-only for ever. Topic `audit.event.<agent>` of the seeds. */
+/** An entry of an agent's append-only audit trail. Its alias is `audit.event.<agent>`. */
 export const AuditEntry: Contract<Static<typeof Entry>> = builtInContract('system.audit.entry.v1', Entry, {
   orderingKey: 'agent',
 });
-/** Topic `dlq.<agent>` of the seeds. */
+/** Announces an agent's dead letter. Its alias is `dlq.<agent>`. */
 export const DeadLetterNotice: Contract<Static<typeof Letter>> = builtInContract('system.dlq.letter.v1', Letter, {
   orderingKey: 'agent',
 });
 
-// ---- names of the seeds ---------------------------------------------------------------------------------------------
+// ---- legacy aliases ----
 
 export interface Alias {
-  /** The contract that is meant. */
+  /** The type of the contract that the alias stands for. */
   readonly type: string;
-  /** The agent or domain that the name speaks of; null = none. */
+  /** The agent or domain named in the alias, or null if it names none. */
   readonly about: string | null;
 }
 
@@ -139,7 +145,7 @@ const PER_AGENT: readonly (readonly [form: RegExp, type: string])[] = [
   [new RegExp(`^${AGENT}\\.dlq$`), DeadLetterNotice.type],
 ];
 
-/** What an older name means, in both spellings of audit and dead letters; null when it is no alias. */
+/** Resolves a legacy name to its contract. Returns null if the name is not an alias. */
 export function resolveAlias(name: string): Alias | null {
   if (Object.hasOwn(FIXED, name)) return { type: FIXED[name]!, about: null };
   for (const [form, type] of PER_AGENT) {
@@ -149,7 +155,7 @@ export function resolveAlias(name: string): Alias | null {
   return null;
 }
 
-/** The older names of a contract: the fixed ones, and the forms with the agent in them. */
+/** The legacy names of a contract. Per-agent names contain the placeholder `<agent>`. */
 export function aliasesOf(type: string): readonly string[] {
   const fixed = Object.entries(FIXED).flatMap(([name, target]) => (target === type ? [name] : []));
   if (type === AuditEntry.type) return ['audit.event.<agent>', '<agent>.audit'];

@@ -1,6 +1,7 @@
 /**
- * The trading chain, version 2: signal, portfolio, risk, order, execution, compliance, reporter. One payload, in the envelope
- * that every message has; amounts as decimal text; one key for one deed. Each thing that v1 could not say is a field here.
+ * Version 2 of the trading pipeline's contracts: signal, portfolio, risk, order, execution, compliance and reporter. Unlike
+ * version 1 (`trading-legacy.ts`), they use the standard envelope, carry amounts as decimal strings, and have one idempotency key
+ * for each action.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
@@ -8,7 +9,7 @@ import { Symbol } from './marketdata.ts';
 import { Amount, closed, Decimal, Key, Positive, Ratio, recordOf, Sha256, Signature, Span, Text, Time, Word } from './words.ts';
 
 const side = Type.Enum(['BUY', 'SELL']);
-/** `stale-quote`, `var-limit`: for machines. */
+/** A machine-readable reason code, such as `stale-quote` or `var-limit`. */
 const reason = Type.String({ pattern: '^[a-z][a-z0-9-]{0,63}$' });
 const reasons = Type.Array(reason, { minItems: 1, maxItems: 32 });
 const lines = Type.Array(Text, { maxItems: 256 });
@@ -22,7 +23,7 @@ const Opportunity = Type.Object(
     confidence: Ratio,
     horizon_ms: Type.Integer({ minimum: 1000, maximum: 86_400_000 }),
     features: recordOf<string>(Decimal),
-    /** The ticks and bars that it was made of. */
+    /** The ids of the ticks and bars that the signal was computed from. */
     inputs: Type.Array(Key, { maxItems: 256 }),
     model_version: Type.Optional(Word),
     explanations: Type.Optional(lines),
@@ -50,7 +51,7 @@ const Allocate = Type.Object(
   closed,
 );
 
-/** An intent as risk leaves it: after = before says that nothing was trimmed. */
+/** An allocation's size before and after the risk checks. Equal values mean that it was not reduced. */
 const Trim = Type.Object(
   {
     allocation_id: Key,
@@ -80,7 +81,7 @@ const RiskContext = Type.Object(
   closed,
 );
 
-/** What proves that the policy gate ran: which decision, under which policies, signed by whom. */
+/** Proof that the policy gate approved an order: the decision, the hash of the policies, and the signer's key and signature. */
 const Approval = Type.Object(
   { decision_id: Key, policy_hash: Sha256, key_id: Type.String({ pattern: '^[0-9a-f]{32}$' }), signature: Signature },
   closed,
@@ -97,7 +98,7 @@ const Route = Type.Object(
     approval: Approval,
     price_limit: Type.Optional(Decimal),
     risk_score: Type.Optional(Ratio),
-    // What a guardrail pack judges an order by: where one guards it, a field that is missing denies.
+    // This field and the following ones are inputs to guardrail packs. An order is denied if it lacks a field that a pack limits.
     notional: Type.Optional(Amount),
     leverage: Type.Optional(Amount),
     stop_loss: Type.Optional(Decimal),
@@ -119,9 +120,9 @@ const Fill = Type.Object(
     price: Decimal,
     venue: Word,
     latency_ms: Span,
-    /** What this fill earned or lost, by cause. */
+    /** The profit and loss of this fill, by component. */
     pnl: Type.Object({ realised: Decimal, unrealised: Decimal, fees: Decimal }, closed),
-    /** What would take the exposure back. */
+    /** Orders that would offset the resulting exposure. */
     hedge_hints: Type.Array(Type.Object({ symbol: Symbol, side, size: Positive, reason_code: reason }, closed), { maxItems: 64 }),
     slippage_bps: Type.Optional(Decimal),
     liquidity_flag: Type.Optional(Type.Enum(['MAKER', 'TAKER'])),
@@ -186,7 +187,7 @@ export const RiskContextState: Contract<RiskContext> = builtInContract('risk.sta
   p50: 70,
   p95: 110,
 });
-/** Refused without its approval: whoever routes an order shows that the gate ran. */
+/** An order must carry an approval from the policy gate, or it is rejected. */
 export const RouteIntent: Contract<Route> = builtInContract('order.intent.route.v2', Route, {
   idempotency: 'order_id',
   orderingKey: 'symbol',

@@ -1,6 +1,6 @@
 /**
- * The contracts of the `work` actor: its messages, its activities and its stored records. Data and types only. Costs are in
- * micro-units of the currency, and times in integer milliseconds.
+ * The contracts of the `work` actor, which drives a run of coding agents: its messages, activities and stored records. Costs are
+ * in millionths of the currency unit, and times in integer milliseconds.
  */
 export * from './work/specs.ts';
 export * from './work/reputation.ts';
@@ -18,5 +18,8 @@ export type { ReviewKind } from '../protocol/review-kinds.ts';
 
 /** The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and `probe` one per probe. */
 export const WORK_ROOM = 'work';
-/** Written to the ledger when a session starts; missing = 1. Raised by a release in which the same inputs lead to other decisions. */
+/**
+ * The version of the run's decision logic, written to the ledger when a session starts. A ledger without it used version 1. Raise
+ * it when the same inputs lead to different decisions.
+ */
 export const RULES_VERSION = 3;

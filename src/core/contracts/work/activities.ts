@@ -1,4 +1,4 @@
-/** The activities that the `work` actor requests from the runtime. */
+/** The activities that the `work` actor, which drives a run, requests from the runtime. */
 import type {
   AgentPayload,
   AgentResult,
@@ -22,7 +22,7 @@ import type {
   LandResult,
 } from './landing-activities.ts';
 
-/** Names in the runtime's table of functions, with payload and result. */
+/** Maps each activity's name to its payload and result types. */
 export interface WorkActivities {
   'work.baseline': [BaselinePayload, BaselineResult];
   'work.workspace': [WorkspacePayload, WorkspaceResult];

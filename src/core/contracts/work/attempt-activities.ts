@@ -1,4 +1,8 @@
-/** Payloads and results of the activities of an attempt: workspace, agent, reviewer, take, vet and discard. */
+/**
+ * Payloads and results of the activities in one attempt of an agent at a task: prepare a workspace, run the agent, *take* its
+ * diff, *vet* the diff with quick checks, run the reviewer, and discard the workspace. `fence` is the attempt's fencing token,
+ * and costs are in micro-units (millionths of the currency unit).
+ */
 import type { BlobRef } from '../../ports/index.ts';
 import type { Dependencies } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -6,27 +10,30 @@ import type { ReviewReason, Violation } from './verdicts.ts';
 
 /** A limit that was exceeded. */
 export interface Over {
-  /** attempt: one agent on one task; agent: all attempts of the agent of that name; run: everything that the run started. */
+  /** `attempt`: one agent on one task. `agent`: all attempts of one agent. `run`: everything that the run started. */
   readonly scope: 'attempt' | 'agent' | 'run';
-  /** The task, the agent or the run. */
+  /** The name of the task, agent or run. */
   readonly who: string;
   readonly what: keyof Allowance | 'wallTime';
   readonly used: number;
   readonly max: number;
-  /** Of an attempt: what was reserved for it, less than an attempt is allowed otherwise. */
+  /** Set if the limit was the attempt's reserved share of the budget, which was below the usual limit for an attempt. */
   readonly share?: true;
 }
 
-/** idempotent: a private repository at `base`, with the change of an earlier attempt applied when `from` is given. */
+/**
+ * `work.workspace` (idempotent) creates a private repository at `base`, and applies an earlier attempt's change if `from` is
+ * given.
+ */
 export interface WorkspacePayload {
   readonly run: string;
   readonly repository: string;
   readonly task: string;
-  /** The task whose directory it takes over, because agents find their sessions by directory. */
+  /** The task whose directory is reused, because agent programs find their sessions by directory. */
   readonly follows?: string;
   readonly fence: number;
   readonly base: string;
-  /** Commit of an earlier attempt whose change is put on top of `base`; dropped when it does not apply. */
+  /** The commit of an earlier attempt to apply on top of `base`. It is skipped if it does not apply. */
   readonly from: string | null;
   readonly setup: string | null;
   readonly sandbox?: RunSpec['sandbox'];
@@ -39,7 +46,10 @@ export interface WorkspaceResult {
   readonly ms: number;
 }
 
-/** once: the agent's process. It gets the workspace, its task, its own failures and the landed results that the task needs. */
+/**
+ * `work.agent` (at most once) runs the agent's process. The agent gets the workspace, its task, its earlier failures and the
+ * results of the tasks that it depends on.
+ */
 export interface AgentPayload {
   readonly run: string;
   readonly repository: string;
@@ -49,7 +59,7 @@ export interface AgentPayload {
   readonly workspace: string;
   readonly failures: readonly string[];
   readonly session: string | null;
-  /** Micro-units that it may cost; null = no cap. */
+  /** The cost limit in micro-units, or null for no limit. */
   readonly budget: number | null;
   readonly sandbox: RunSpec['sandbox'];
   /** True when the workspace holds the edits of an attempt that was interrupted, and this one continues it. */
@@ -58,7 +68,7 @@ export interface AgentPayload {
   readonly conversation?: string;
   /** Set when the agent reviews the attempt `fence` instead of making it: its transcript is kept apart. */
   readonly role?: 'reviewer';
-  /** Set when the task needs others. */
+  /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
   /** Set for a model agent: the commit that the run began with, and the one that the workspace holds. */
   readonly commits?: { readonly run: string; readonly attempt: string };
@@ -66,7 +76,7 @@ export interface AgentPayload {
 
 /** What a running agent has used so far. Reported while it runs, so that an interrupted attempt is charged too. */
 export interface AgentUsage {
-  /** Micro-units, reported or estimated from tokens; null = unknown. */
+  /** In micro-units, as reported or estimated from tokens. Null if unknown. */
   readonly cost: number | null;
   readonly isEstimate?: true;
   readonly tokens: number | null;
@@ -75,7 +85,10 @@ export interface AgentUsage {
 
 /** The model provider refused the agent's request, which is not a failure of the attempt. */
 export interface ProviderRefusal {
-  /** rate-limit: worth another try soon (429, overloaded); quota: nothing is left for now; login: missing or invalid credentials. */
+  /**
+   * `rate-limit`: retry soon (429, overloaded). `quota`: the quota is used up for now. `login`: credentials are missing or
+   * invalid.
+   */
   readonly kind: 'rate-limit' | 'quota' | 'login';
   /** The provider's own message, at most 400 characters. */
   readonly message: string;
@@ -84,11 +97,14 @@ export interface ProviderRefusal {
 
 export interface AgentResult {
   readonly exitCode: number | null;
-  /** Why it ended early: nothing, the time-out, output over the bound, a repeating trajectory, more used than `over` allows. */
+  /**
+   * How the process ended. `exit` is a normal exit, `loop` means that the agent kept repeating itself, and `over-limit` that it
+   * exceeded the limit in `over`.
+   */
   readonly ended: 'exit' | 'timed-out' | 'output-limit' | 'over-limit' | 'loop' | 'signal';
   readonly over?: Over;
   readonly durationMs: number;
-  /** Micro-units; null = not reported. */
+  /** In micro-units, or null if not reported. */
   readonly cost: number | null;
   /** Set when `cost` was estimated from tokens and list prices. */
   readonly isEstimate?: true;
@@ -98,19 +114,21 @@ export interface AgentResult {
   readonly cachedTokens?: number;
   readonly tail: string;
   readonly output: BlobRef | null;
-  /** Changes seen in the user's repository while it ran without a sandbox: refs, config, hooks, stash. */
+  /** Changes to the user's repository (refs, config, hooks, stash) that were detected while the agent ran without a sandbox. */
   readonly touched: readonly string[];
-  /** The other machine that it ran on, with what only that one could see of its files. */
+  /** The remote machine that it ran on. `violations` has the problems in its files that only that machine could detect. */
   readonly machine?: string;
   readonly violations?: readonly Violation[];
   readonly provider?: ProviderRefusal;
-  /** The agent's last message, at most 2,000 characters (the end of it). */
+  /** The last 2,000 characters of the agent's final message. */
   readonly said?: string;
-  /** One line that says why a failed agent failed, where its output tells more than its last line does. */
+  /** A one-line cause of the failure, if the output has a better explanation than its last line. */
   readonly cause?: string;
 }
 
-/** `work.review`, once: the run's reviewer reads a change in a workspace of its own, so nothing that it edits can land. */
+/**
+ * `work.review` (at most once) has the run's reviewer read a change in a separate workspace, so that none of its edits can land.
+ */
 export interface ReviewerPayload extends Pick<
   AgentPayload,
   'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox'
@@ -134,8 +152,8 @@ export interface FileChange {
 }
 
 /**
- * idempotent: takes the diff out of the workspace into the user's object store under refs/skein/. null: there is no workspace any more,
- * because the run was forked or the cache was cleared.
+ * `work.take` (idempotent) copies the diff from the workspace into the user's object store under refs/skein/. Its result is null
+ * if the workspace is gone because the run was forked or the cache was cleared.
  */
 export interface TakePayload {
   /** True when a file that the task claims by name still needs review. */
@@ -146,7 +164,7 @@ export interface TakePayload {
   readonly fence: number;
   readonly workspace: string;
   readonly base: string;
-  /** For the screening of the change: claims, checks. */
+  /** The task's specification, whose claims and checks are used to screen the change. */
   readonly spec: TaskSpec;
   /** The run's checks: a change to a file that one of them names or is configured by needs review. */
   readonly checks?: readonly CheckSpec[];
@@ -154,45 +172,51 @@ export interface TakePayload {
   readonly guards?: readonly string[];
   /** Globs of the files that are regenerated. Edits of those outside the task's claims are left out. */
   readonly derived?: readonly string[];
-  /** The change resolves the merge of `commit` into `onto`. */
+  /** Set if the change resolves the merge of `commit` into `onto`. */
   readonly merge?: { readonly commit: string; readonly onto: string };
 }
 export interface TakeResult {
   /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */
   readonly commit: string;
   readonly tree: string;
-  /** The first 200. */
+  /** The first 200 changed files. */
   readonly files: readonly FileChange[];
   readonly filesTotal: number;
-  /** Every folder in which it changes something, also those above: `infra`, `infra/live`. */
+  /** Every folder with a change, including ancestors: `infra`, `infra/live`. */
   readonly folders: readonly string[];
   readonly patch: BlobRef;
-  /** Findings that need the text of the change: suppressions, skips, conflict markers, size. */
+  /** Violations found in the diff itself: suppressions, skipped tests, conflict markers and excessive size. */
   readonly violations: readonly Violation[];
-  /** Reasons for review that follow from the diff alone. Claims by name are already applied; `allow:` is not. */
+  /**
+   * Reasons for review that follow from the diff alone. Waivers for files claimed by name are already applied, but the `allow:`
+   * setting is not.
+   */
   readonly review?: readonly ReviewReason[];
   /** New dependencies and network calls. */
   readonly flagged?: readonly ReviewReason[];
-  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not: it is checked on its own. */
+  /**
+   * True if it changes a test, a check's script or configuration, or dependencies, even if claimed. It is then checked on its own
+   * instead of in a batch.
+   */
   readonly altersChecks?: boolean;
 }
 
 /**
- * idempotent: what a candidate is worth before it waits for the full checks. The task's judge looks at its tree; the tests that import
- * what it changed run. Where the task has no judge and the tests cannot be told apart, it answers at once.
+ * `work.vet` (idempotent) evaluates a change quickly before it queues for the full checks. It runs the task's judge, and the
+ * tests that import the changed files. It returns at once if there is no judge and no such tests can be identified.
  */
 export interface VetPayload {
   readonly run: string;
   readonly repository: string;
   readonly task: TaskSpec;
   readonly fence: number;
-  /** The commit that `take` made, its tree, and the commit it stands on. */
+  /** The commit that `take` made, its tree, and its parent commit. */
   readonly change: string;
   readonly tree: string;
   readonly base: string;
-  /** Paths it changes, the first 200. */
+  /** The first 200 changed paths. */
   readonly paths: readonly string[];
-  /** For policies about who changes what: all folders, and the agent's name. */
+  /** All changed folders and the agent's name, for policies on which agent may change what. */
   readonly folders: readonly string[];
   readonly agent: string;
   readonly checks: readonly CheckSpec[];
@@ -205,19 +229,19 @@ export interface VetPayload {
   readonly regenerates?: boolean;
 }
 export interface VetResult {
-  /** Items that the candidate closes, sorted: diagnostics, findings, tests. At most 500. */
+  /** The diagnostics, findings and tests that the change fixes, sorted. At most 500. */
   readonly closed: readonly string[];
-  /** Items beyond those. */
+  /** The number of further fixed items. */
   readonly more: number;
   readonly violations: readonly Violation[];
-  /** The text its agent is given when it has to try again; at most 16 KiB. */
+  /** The feedback for the agent's next attempt. At most 16 KiB. */
   readonly failure: string;
-  /** Test files that ran because they import what changed; 0 = none could be told apart. */
+  /** The number of test files that ran because they import a changed file. 0 if none could be identified. */
   readonly testFiles: number;
   readonly durationMs: number;
 }
 
-/** idempotent: removes the workspace of an attempt that is over. */
+/** `work.discard` (idempotent) removes the workspace of a finished attempt. */
 export interface DiscardPayload {
   readonly follows?: string;
   readonly run: string;

@@ -1,4 +1,4 @@
-/** Schema fields that the specifications and the intents share. */
+/** Field schemas that a run's specifications (`specs.ts`) and messages (`intents.ts`) share. */
 import { Type } from '../../protocol/schema.ts';
 
 export const Sha = Type.String({ pattern: '^[0-9a-f]{40}([0-9a-f]{24})?$' });

@@ -1,29 +1,32 @@
-/** What a goal's probes and judges read and print, and the activity that runs a probe. */
+/**
+ * The input and output formats of a goal's programs, and the activity that runs a probe. A goal finds work in a repository: its
+ * *probes* inspect a checkout and report findings and tasks, and its *judges* evaluate candidate changes.
+ */
 import type { BlobRef } from '../../ports/index.ts';
 import type { CheckSpec, ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { CheckVerdict } from './verdicts.ts';
 
-/** Something true about the repository that its owner would want to know. */
+/** A fact about the repository that a probe reports. */
 export interface Finding {
-  /** `fixable`, `type-error`, `flaky`, `slow`, `unwatched`, `untrue-annotation`: for grouping, lower case. */
+  /** A lower-case category for grouping, such as `fixable`, `type-error`, `flaky`, `slow`, `unwatched` or `untrue-annotation`. */
   readonly kind: string;
-  /** One line: `lib/parse.js:12: a test would not notice if < were <=`. */
+  /** A one-line summary, such as `lib/parse.js:12: a test would not notice if < were <=`. */
   readonly title: string;
   readonly detail: string;
   readonly path: string | null;
   readonly line: number | null;
-  /** The command that shows it, copyable at the top of the repository. */
+  /** A command that reproduces the finding when run at the repository root. */
   readonly show: string;
 }
 
 export interface Measure {
-  /** `detection-power`, `strict-errors`, `type-coverage`, `tests-serial`. */
+  /** Such as `detection-power`, `strict-errors`, `type-coverage` or `tests-serial`. */
   readonly name: string;
-  /** A whole number, because records hold no other; `text` may say it more exactly. */
+  /** An integer, because records cannot store fractions. `text` may be more precise. */
   readonly value: number;
-  /** `%`, `ms`, `errors`. */
+  /** Such as `%`, `ms` or `errors`. */
   readonly unit: string;
-  /** For people: `25 of 30 operator mutants were killed by npm test`. */
+  /** A readable description, such as `25 of 30 operator mutants were killed by npm test`. */
   readonly text: string;
 }
 
@@ -36,7 +39,7 @@ export type ProbeLine =
   /** Shown while the probe runs, and not stored. */
   | { readonly progress: { readonly done: number; readonly of: number } };
 
-/** idempotent: one probe in a private checkout of the base tree. */
+/** `work.probe` (idempotent) runs one probe in a private checkout of the base tree. */
 export interface ProbePayload {
   readonly run: string;
   readonly repository: string;
@@ -47,7 +50,7 @@ export interface ProbePayload {
   readonly checks: readonly CheckSpec[];
   readonly setup: string | null;
   readonly baseline: BlobRef;
-  /** ms that it may take: the rest of the time limit, or less. */
+  /** The time limit in ms, at most the rest of the run's time limit. */
   readonly budget: number;
   readonly sandbox: RunSpec['sandbox'];
 }
@@ -64,36 +67,37 @@ export interface ProbeResult {
   readonly durationMs: number;
 }
 
-/** What the file named by `SKEIN_PROBE_FILE` holds. */
+/** A probe's input, in the file named by `SKEIN_PROBE_FILE`. */
 export interface ProbeQuestion {
   readonly goal: string;
   readonly argument: string | null;
-  /** A private checkout that the probe may change; its present directory. */
+  /** The probe's working directory, a private checkout that it may change. */
   readonly workspace: string;
-  /** Tracked files that people write: not generated, vendored or minified. */
+  /** The tracked source files, without generated, vendored or minified ones. */
   readonly files: readonly string[];
   readonly checks: readonly CheckSpec[];
   /** Verdicts of the base tree, in the order of `checks`. */
   readonly baseline: readonly CheckVerdict[];
-  /** Commits of the last 90 days by path, where there is a history; the 500 paths with most. */
+  /** The number of commits in the last 90 days for each of the 500 most changed paths. Empty without git history. */
   readonly changes: Readonly<Record<string, number>>;
-  /** Directory that outlives the probe and that agents and judges of the run can read: recordings. */
+  /** A directory for artifacts such as recordings. It outlives the probe, and the run's agents and judges can read it. */
   readonly shared: string;
-  /** Wall-clock ms since the epoch at which it is ended. */
+  /** When the probe is killed, in ms since the Unix epoch. */
   readonly deadline: number;
   readonly sandbox: RunSpec['sandbox'];
 }
 
-/** What the file named by `SKEIN_JUDGE_FILE` holds; the judge prints one `JudgeAnswer` on stdout. */
+/** A judge's input, in the file named by `SKEIN_JUDGE_FILE`. The judge prints one `JudgeAnswer` on stdout. */
 export interface JudgeQuestion {
-  /** A checkout of the candidate's tree; its present directory. */
+  /** The judge's working directory, a checkout of the candidate change. */
   readonly workspace: string;
-  /** A checkout of the tree that it stands on. */
+  /** A checkout of the tree that the change is based on. */
   readonly base: string;
   readonly task: TaskSpec;
   readonly paths: readonly string[];
   readonly shared: string;
 }
+/** `closed` lists the items that the change fixes, and `refused` the rules that it breaks. */
 export interface JudgeAnswer {
   readonly closed: readonly string[];
   readonly refused: readonly { readonly rule: string; readonly detail: string }[];

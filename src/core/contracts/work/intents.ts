@@ -1,4 +1,4 @@
-/** The messages that start and control a run. */
+/** The messages that start and control a run, in which coding agents work on a list of tasks. */
 import type { Static } from 'typebox';
 import type { Contract } from '../../protocol/index.ts';
 import { builtInContract } from '../../protocol/contract.ts';
@@ -7,7 +7,7 @@ import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { Standings } from './reputation.ts';
 import { Limits, RunSpec, TaskSpec } from './specs.ts';
 
-/** `why`: what a person reads as the run's reason to stop. */
+/** `why` is shown to the user as the reason that the run stopped. */
 const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
 
 export const REPLY_CHARS_MAX = 8000;
@@ -15,7 +15,7 @@ const Reply = Type.Object(
   {
     run: Name,
     task: Name,
-    /** The run takes a reply with this id only once. */
+    /** An idempotency key: the run accepts each id only once. */
     id: Name,
     by: Name,
     /** May be empty if there is an edit. */
@@ -36,10 +36,10 @@ const Resume = Type.Object(
     run: Name,
     limits: Limits,
     policy: Type.Optional(Policy),
-    /** For a run of an older version, whose records do not have it. */
+    /** The tree of the run's tip. Needed for a run from an older version, whose records do not have it. */
     tipTree: Type.Optional(Sha),
     standings: Type.Optional(Standings),
-    /** The session is for this reply, so other tasks that were given up are not retried. */
+    /** Set if the session only handles this reply. Other abandoned tasks are then not retried. */
     reply: Type.Optional(Reply),
   },
   closed,
@@ -59,7 +59,7 @@ export const KillIntent: Contract<Static<typeof Control>> = builtInContract('wor
 export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 1 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
-/** The parts of a run that are halted now, all of them: agents in these scopes start nothing, the others continue. */
+/** The complete list of the run's halted scopes. Agents in these scopes start nothing, and the others continue. */
 export const HoldIntent: Contract<Static<typeof Hold>> = builtInContract('work.intent.hold.v1', Hold);
 
 const Wait = Type.Object(
@@ -92,10 +92,10 @@ const Review = Type.Object(
   {
     run: Name,
     task: Name,
-    /** The commit that holds the reviewed diff. The decision is ignored if the task holds another one. */
+    /** The commit with the reviewed diff. The decision is ignored if the task's held change is a different one. */
     change: Sha,
     decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
-    /** For a rejection, what the next attempt is told. */
+    /** For a rejection, the feedback for the next attempt. */
     comment: Type.String({ maxLength: 8000 }),
     by: Name,
     /** True when the sender opened the run for this decision and stays until the change has landed. */
@@ -111,7 +111,7 @@ export const ReviewIntent: Contract<Review> = builtInContract('work.intent.revie
 
 const { title, text, needs, claims, capabilities } = TaskSpec.properties;
 const added = { task: Name, title, text, needs, claims, capabilities };
-/** Tasks in one request to add some. */
+/** The most tasks that one request can add. */
 export const ADDED_AT_ONCE_MAX = 250;
 /** `more`: further tasks. All of them are added, or none. */
 const AddTask = Type.Object(

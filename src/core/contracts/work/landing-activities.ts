@@ -1,11 +1,17 @@
-/** Payloads and results of the activities of the landing queue: baseline, compose, check and land. */
+/**
+ * Payloads and results of the activities of a run's landing queue. `baseline` runs the checks before any change, `compose`
+ * applies a change on top of those queued before it, `check` tests the result, and `land` moves the run's branch to it.
+ */
 import type { BlobRef } from '../../ports/index.ts';
 import type { MergeStart } from './merges.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
-/** idempotent: both baselines of the base tree in fresh clones; `unstable` names what disagreed between the two. */
+/**
+ * `work.baseline` (idempotent) runs the checks twice on fresh clones of the base tree. The result's `unstable` lists what
+ * differed between the two.
+ */
 export interface BaselinePayload {
   readonly run: string;
   readonly repository: string;
@@ -13,10 +19,10 @@ export interface BaselinePayload {
   readonly tree: string;
   readonly checks: readonly CheckSpec[];
   readonly setup: string | null;
-  /** ms that are left of the time limit. */
+  /** The rest of the run's time limit, in ms. */
   readonly budget: number;
   readonly sandbox: RunSpec['sandbox'];
-  /** It is tried on this tree, and is unusable if it fails. */
+  /** The command that regenerates derived files. It is tried on this tree, and reported as unusable if it fails. */
   readonly regenerate?: Regenerate;
   /** For an attempt of a merge task: this commit is merged into `commit`, and the checks run on it instead. */
   readonly merge?: { readonly commit: string; readonly task: string; readonly fence: number };
@@ -27,7 +33,7 @@ export interface BaselineResult {
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly notes: readonly string[];
-  /** Of each check that was red or did not end in time, what a person reads first: failing tests, findings or its last lines; at most 20. */
+  /** For each check that failed or timed out, up to 20 lines to show first: failing tests, findings, or the end of its output. */
   readonly red?: readonly { readonly check: string; readonly lines: readonly string[] }[];
   /** Checks that cannot judge a change, because they fail only inside Skein or end before any test runs. */
   readonly unusable?: readonly UnusableCheck[];
@@ -42,13 +48,16 @@ export interface UnusableCheck {
   readonly remedy: string;
 }
 
-/** idempotent: the change as one commit on `onto`. The same payload gives the same commit id, if `regenerate` is deterministic. */
+/**
+ * `work.compose` (idempotent) applies the change as one commit on `onto`. The same payload gives the same commit id if
+ * `regenerate` is deterministic.
+ */
 export interface ComposePayload {
   readonly run: string;
   readonly repository: string;
   readonly task: string;
   readonly fence: number;
-  /** The commit that `take` made and the base it stands on. */
+  /** The commit that holds the agent's change, and its parent commit. */
   readonly change: string;
   readonly base: string;
   readonly onto: string;
@@ -59,7 +68,7 @@ export interface ComposePayload {
   readonly time: number;
   /** The commit also gets what this command writes. */
   readonly regenerate?: Regenerate & Pick<CheckPayload, 'setup' | 'sandbox' | 'installOnline'>;
-  /** Missing = the output of `regenerate` is not screened. */
+  /** If absent, the output of `regenerate` is not screened. */
   readonly screening?: OutputScreening;
 }
 
@@ -82,19 +91,28 @@ export interface Regeneration {
   readonly review?: readonly ReviewReason[];
   /** Its output changes a test, a check's script or configuration, or dependencies. */
   readonly altersChecks?: boolean;
-  /** It failed, and the tree has none of its output. `byChange`: it works without the change. */
+  /**
+   * Set if the command failed, in which case the tree has none of its output. `byChange` is true if it succeeds without the
+   * change.
+   */
   readonly failed?: { readonly cause: string; readonly output: string; readonly byChange: boolean };
 }
 export type ComposeResult =
   | { readonly ok: true; readonly commit: string; readonly tree: string; readonly regeneration?: Regeneration }
-  /** Paths in conflict; none = nothing is left of the change, because `onto` holds it already or `regenerate` has `undone` it. */
+  /**
+   * `conflicts` lists the conflicting paths. If it is empty, nothing remains of the change, because `onto` already has it or
+   * `regenerate` has `undone` it.
+   */
   | { readonly ok: false; readonly conflicts: readonly string[]; readonly undone?: boolean };
 
-/** idempotent: the run's checks, and those of the tasks in the batch, on exactly this tree; compared with the baseline. */
+/**
+ * `work.check` (idempotent) runs the run's checks and those of the batch's tasks on exactly this tree, and compares them with the
+ * baseline.
+ */
 export interface CheckPayload {
   readonly run: string;
   readonly repository: string;
-  /** The last of the batch: its commit holds all of them. */
+  /** The last task of the batch, whose commit includes all the batch's changes. */
   readonly task: string;
   readonly fence: number;
   readonly commit: string;
@@ -108,11 +126,11 @@ export interface CheckPayload {
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
-  /** Own checks of tasks that have landed: each must still pass. */
+  /** The checks of tasks that have already landed. Each must still pass. */
   readonly guards?: readonly { readonly task: string; readonly command: string }[];
   /** Set when `commit` adds exactly one change to the tree that `baseline` describes. */
   readonly single?: {
-    /** The commit that it stands on. */
+    /** The parent of `commit`. */
     readonly parent: string;
     readonly claims: readonly string[];
     /** `TakeResult.altersChecks`: the previous version of its tests and checks is run against the new code. */
@@ -129,11 +147,14 @@ export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];
   readonly violations: readonly Violation[];
   readonly blob: BlobRef;
-  /** The text an agent is given when it has to try again; at most 16 KiB. */
+  /** The feedback for the agent's next attempt. At most 16 KiB. */
   readonly failure: string;
-  /** Reasons for review that the checks found. Claims by name are already applied; `allow:` is not. */
+  /**
+   * Reasons for review that the checks found. Waivers for files claimed by name are already applied, but the `allow:` setting is
+   * not.
+   */
   readonly review?: readonly ReviewReason[];
-  /** Set when the checks could not run because changed dependencies could not be installed offline: says why. */
+  /** The explanation, if the checks could not run because changed dependencies could not be installed offline. */
   readonly untested?: string;
   /** Tests or task checks that run and fail without the change, and pass with it; at most 10. Only with `single`. */
   readonly verifiedBy?: readonly string[];
@@ -149,21 +170,21 @@ export interface CheckResult {
 }
 
 /**
- * idempotent: moves the run's branch from `expected` to `commit` by compare-and-swap; the ref is the commit point. All of a batch lands
- * by the one move, or nothing of it.
+ * `work.land` (idempotent) moves the run's branch from `expected` to `commit` by compare-and-swap. That ref update is the commit
+ * point, so a batch lands completely or not at all.
  */
 export interface LandPayload {
   readonly run: string;
   readonly repository: string;
-  /** The last of the batch. */
+  /** The last task of the batch. */
   readonly task: string;
   readonly fence: number;
   readonly branch: string;
   readonly expected: string;
   readonly commit: string;
   /**
-   * Every commit up to `commit`, oldest first, with its task. The first one stands on a commit with the tree of `expected`. Where a
-   * `message` is given, the commit that lands is a copy with that message, the same tree and dates, and the landed parent.
+   * Every commit up to `commit`, oldest first, with its task. The first one's parent has the tree of `expected`. If a `message`
+   * is given, the commit that lands is a copy with that message, the same tree and dates, and the landed parent.
    */
   readonly chain: readonly {
     readonly task: string;
@@ -173,7 +194,7 @@ export interface LandPayload {
   }[];
 }
 export type LandResult =
-  /** `commits`: what each entry of the chain landed as; missing = the chain's own commits. */
+  /** `commits` has the id under which each entry of the chain landed. If it is absent, the ids are unchanged. */
   | {
       readonly ok: true;
       readonly commit: string;
@@ -181,7 +202,10 @@ export type LandResult =
       readonly commits?: readonly string[];
       readonly changes?: LandedChanges;
     }
-  /** `landed`: how many of the chain's first commits are on the branch already, by a try whose outcome got lost. */
+  /**
+   * The branch was at `found` instead. `landed` counts the chain's leading commits that an earlier attempt, whose outcome was
+   * lost, already put on it.
+   */
   | {
       readonly ok: false;
       readonly found: string | null;

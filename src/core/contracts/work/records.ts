@@ -1,4 +1,8 @@
-/** The stored records of a run, as projections and reports read them. */
+/**
+ * The stored records of a run (one execution of a task list by coding agents), which status displays and reports read. The *tip*
+ * is the head of the run's branch, a *baseline* is the check results that changes are compared with, and a `fence` is a fencing
+ * token that identifies an attempt. Costs are in micro-units (millionths of the currency unit).
+ */
 import type { BlobRef } from '../../ports/index.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { ProbeResult } from './goal-protocol.ts';
@@ -12,7 +16,7 @@ import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 /** Readers show an unfinished run whose host has died as `interrupted`. */
 export type RunPhase = 'baseline' | 'working' | 'draining' | 'stopped' | 'finished';
 
-/** The newest alert of a rule, for one of its labels. */
+/** The latest alert for one rule and set of labels. */
 export interface AlertRecord {
   readonly rule: string;
   readonly severity: 'page' | 'ticket';
@@ -28,13 +32,13 @@ export interface Used {
   /** Set when a part of `cost` was estimated. */
   readonly isEstimate?: true;
   readonly tokens: number;
-  /** The part of `tokens` that came from a provider's cache; missing = none was reported. */
+  /** The part of `tokens` that came from a provider's cache. Absent if none was reported. */
   readonly cachedTokens?: number;
 }
 
 export interface TipBaseline {
   readonly blob: BlobRef;
-  /** Checks that are not green. */
+  /** The names of the checks that do not pass. */
   readonly failing: readonly string[];
   readonly unusable: readonly UnusableCheck[];
 }
@@ -43,7 +47,7 @@ export interface RunRecord {
   /** The tasks have records of their own. */
   readonly spec: Omit<RunSpec, 'tasks'>;
   readonly phase: RunPhase;
-  /** Why it is draining, stopped or finished; '' while it works. */
+  /** Why the run is draining, stopped or finished. Empty while it is working. */
   readonly reason:
     | ''
     | 'done'
@@ -59,9 +63,9 @@ export interface RunRecord {
     | 'input'
     | 'baseline-failed'
     | 'landing-refused';
-  /** More about the reason, for people. */
+  /** A readable explanation of `reason`. */
   readonly detail: string;
-  /** True when what is in flight was cancelled rather than left to finish. */
+  /** True if running work was cancelled instead of being allowed to finish. */
   readonly cancelling: boolean;
   readonly tip: string;
   readonly landed: number;
@@ -70,11 +74,11 @@ export interface RunRecord {
   readonly deadline: number;
   readonly endedAt: number | null;
   readonly spent: number;
-  /** Attempts with neither a reported cost nor a declared price. */
+  /** The number of attempts with neither a reported cost nor a declared price. */
   readonly unknownCosts: number;
   /** At most 50, the newest first. */
   readonly alerts?: readonly AlertRecord[];
-  /** By agent: micro-units and tokens as reported, over all sessions. */
+  /** The reported cost and tokens of each agent, over all sessions. */
   readonly used?: Readonly<Record<string, Used>>;
   readonly baseline: BaselineResult | null;
   /** Check results of the tip, once they differ from `baseline`. Changes are compared with them. */
@@ -83,18 +87,22 @@ export interface RunRecord {
   readonly tipTree?: string;
   /** The checks must run on the tip before anything lands, because it was moved from outside or a check was unusable. */
   readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number; readonly tip?: string };
-  /** Scopes of halts that hold a part of it. */
+  /** The scopes of the halts that currently pause part of the run. */
   readonly held?: readonly string[];
-  /** Times the branch was found moved from outside. */
+  /** How often the branch was found to have been moved outside Skein. */
   readonly moved: number;
-  /** 1 for the first `run`, one more for each `resume`. */
+  /** The number of sessions: 1 for the first `run`, plus one for each `resume`. */
   readonly sittings: number;
 }
 
 /**
- * waiting (for needs) -> ready -> preparing -> working -> taking -> vetting -> queued (composing and checking) -> landing -> landed;
- * or held (its change needs review), needs-input (its agent waits for a reply),
- * open (given up until a resume), blocked (a task it needs is open), failed (corrupt input, or cancelled).
+ * The normal path is `waiting` (for dependencies), `ready`, `preparing` (the workspace), `working`, `taking` (the diff),
+ * `vetting` (quick checks), `queued` (composing and checking), `landing` and `landed`. The other states are:
+ * - `held`: its change needs review.
+ * - `needs-input`: its agent waits for a reply.
+ * - `open`: abandoned until the run is resumed.
+ * - `blocked`: a dependency is `open`.
+ * - `failed`: its input is corrupt, or it was cancelled.
  */
 export type TaskState =
   | 'waiting'
@@ -116,7 +124,7 @@ export interface AttemptRecord {
   readonly fence: number;
   readonly agent: string;
   readonly base: string;
-  /** Why this agent got it. */
+  /** Why this agent was chosen. */
   readonly route?: RouteReason;
   /** In a run with quarantine: the other agents whose edits it started from. */
   readonly coauthors?: readonly string[];
@@ -124,15 +132,19 @@ export interface AttemptRecord {
   readonly editedBy?: string;
   /** Git made this merge, and no agent ran. */
   readonly automatic?: true;
-  /** Where it ran, if not here. */
+  /** The remote machine that it ran on, if any. */
   readonly machine?: string;
-  /** 1 first try, 2 the same agent again with its diff and the error, 3 a fresh agent with both failures. */
+  /** 1 is a first attempt. 2 is the same agent again, given its diff and the error. 3 is a fresh agent, given both failures. */
   readonly tier: 1 | 2 | 3;
   readonly startedAt: number;
   readonly endedAt: number | null;
   /**
-   * candidate: vetted and waiting for its rivals; outscored: a rival's change landed; nothing: it had nothing to propose; asked: the agent
-   * needs input; continued: a reply arrived before its change landed, and the next attempt starts from that change.
+   * The less obvious outcomes:
+   * - `candidate`: vetted, and waiting for its rivals' attempts.
+   * - `outscored`: a rival's change landed instead.
+   * - `nothing`: the agent proposed no change.
+   * - `asked`: the agent needs input.
+   * - `continued`: a reply arrived before the change landed, and the next attempt starts from that change.
    */
   readonly outcome:
     | 'running'
@@ -152,7 +164,7 @@ export interface AttemptRecord {
   readonly vet: VetResult | null;
   readonly violations: readonly Violation[];
   readonly failure: string;
-  /** Micro-units reserved for it while it runs; null or missing = no budget was set. */
+  /** The micro-units reserved for it while it runs. Null or absent if no budget was set. */
   readonly budget?: number | null;
   readonly cost: number | null;
   /** Set when `cost` was estimated. */
@@ -160,14 +172,14 @@ export interface AttemptRecord {
   readonly durationMs: number | null;
   readonly change: string | null;
   readonly patch: BlobRef | null;
-  /** The first 50. */
+  /** The first 50 changed files. */
   readonly files: readonly FileChange[];
   readonly filesTotal: number;
   /** The agent's last message. */
   readonly said?: string;
   /** The next attempt continues its edits and its session, after an interruption or a reply. */
   readonly resumable?: boolean;
-  /** The verdicts of `base`, where they are not those of the run's baseline. */
+  /** The check results of `base`, if they differ from the run's baseline. */
   readonly baseline?: BlobRef;
   /** Reasons for review that the diff or the reviewer gave, whether or not they are allowed. */
   readonly review?: readonly ReviewReason[];
@@ -176,19 +188,22 @@ export interface AttemptRecord {
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;
-  /** The results of its checks, if they held or rejected it. Those of a change that landed are the task's. */
+  /** Its check results, if they caused it to be held or rejected. Those of a landed change are in the task's record. */
   readonly verdicts?: readonly VerdictSummary[];
   /** A person approved exactly this change, for these reasons. */
   readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
 }
 
-/** Rivals try one task one after the other, from one base; the best candidate goes into the queue when all had their turn. */
+/**
+ * A round in which rival agents try the same task in turn, from the same base. The best candidate is queued for landing once all
+ * have tried.
+ */
 export interface RivalRound {
   /** Commit that all of them start from; null until the first one starts. */
   readonly base: string | null;
-  /** Who still has a turn, in order; the first one is running unless the task is ready. */
+  /** The agents that still have a turn, in order. The first one is running, unless the task is `ready`. */
   readonly left: readonly string[];
-  /** The fence before the first attempt of this chance: a resumed task gets a new one. */
+  /** The task's fence before the round's first attempt. A resumed task starts a new round. */
   readonly since: number;
 }
 
@@ -196,27 +211,34 @@ export interface RivalRound {
 export interface ProbeRecord {
   readonly spec: ProbeSpec;
   readonly order: number;
-  /** waiting: also what a stop cut short, for a resumed run. passed-over: it needs a full sandbox, as `detail` says. */
+  /**
+   * A probe that was interrupted by a stop returns to `waiting`. `passed-over` means that it was skipped because it needs a full
+   * sandbox, as `detail` explains.
+   */
   readonly state: 'waiting' | 'running' | 'done' | 'failed' | 'passed-over';
   readonly detail: string;
-  /** Grows with every try. */
+  /** Increases with every attempt. */
   readonly fence: number;
   readonly startedAt: number | null;
   readonly endedAt: number | null;
   /** Without the tasks, which have records of their own; null until it is done. */
   readonly result: Omit<ProbeResult, 'tasks'> | null;
-  /** Ids of the tasks it gave. */
+  /** The ids of the tasks that it produced. */
   readonly tasks: readonly string[];
 }
 
-/** A change on its way to the branch. The queue is every task with a landing entry, by position. */
+/** A change in the landing queue. The queue consists of all tasks with a landing entry, ordered by `position`. */
 export interface LandingEntry {
   readonly position: number;
   /** The attempt whose change this is. */
   readonly fence: number;
   /**
-   * waiting: for the commit before it; composing; composed: its exact tree is unchecked; checking; checked: a verdict on it and all
-   * before it; conflicted: it does not apply on `onto`; landing: the branch is being moved, to it or to one behind it.
+   * The entry's progress:
+   * - `waiting`: the preceding entry has no commit yet.
+   * - `composing`, `composed`: it is being, or has been, applied on `onto`, but that tree is unchecked.
+   * - `checking`, `checked`: the checks are running, or have run, on it together with all earlier entries.
+   * - `conflicted`: it does not apply on `onto`.
+   * - `landing`: the branch is being moved to it or to a later entry.
    */
   readonly stage: 'waiting' | 'composing' | 'composed' | 'checking' | 'checked' | 'conflicted' | 'landing';
   readonly change: string;
@@ -240,82 +262,87 @@ export interface LandingEntry {
 export interface TaskMessage {
   readonly from: 'agent' | 'person';
   readonly by: string;
-  /** Empty if the person only handed in edits. */
+  /** Empty if the person only submitted edits. */
   readonly text: string;
   readonly at: number;
-  /** Of a reply. */
+  /** The id of a reply. */
   readonly id?: string;
   /** The attempt that wrote or received it. Missing while a reply waits for the next attempt. */
   readonly fence?: number;
 }
 
 export interface TaskMerge extends MergeRequest {
-  /** Missing until git has merged, and again if the tip has moved in conflict. The checks are compared with `baseline`, that of `commit`. */
+  /**
+   * Absent until git has merged, and cleared if the tip moves in a conflicting way. The checks are compared with `baseline`, the
+   * results of the incoming `commit`.
+   */
   readonly prepared?: MergeStart & { readonly baseline: TipBaseline; readonly unstable: readonly string[] };
 }
 
 export interface TaskRecord {
   readonly spec: TaskSpec;
-  /** Position by upward rank: smaller goes first. */
+  /**
+   * The scheduling position by upward rank (the length of the longest chain of dependent work). Smaller positions start first.
+   */
   readonly order: number;
   readonly state: TaskState;
   readonly landing: LandingEntry | null;
   readonly detail: string;
-  /** Grows with every attempt; results with an older fence are dropped. */
+  /** Increases with every attempt. Results with an older fence are dropped. */
   readonly fence: number;
-  /** Grows with every activity of this task. */
+  /** Increases with every activity of this task. */
   readonly step: number;
   readonly failures: number;
   readonly conflicts: number;
-  /** Attempts cut short by a crash, a stop or a refusal; they do not count as failures. */
+  /** The number of attempts interrupted by a crash, a stop or a refusal. They do not count as failures. */
   readonly interruptions: number;
-  /** Operating failures in a row (a clone or a check that could not be made). */
+  /** The number of consecutive infrastructure errors, such as a clone or a check that could not be run. */
   readonly errors: number;
   readonly session: string | null;
   readonly workspace: string | null;
-  /** null or missing: it has no rivals. */
+  /** Null or absent if the task has no rivals. */
   readonly round?: RivalRound | null;
   readonly attempts: readonly AttemptRecord[];
-  /** Commit on the run's branch. */
+  /** The landed commit on the run's branch. */
   readonly commit: string | null;
   /** What `commit` changed. Written once, when it lands. */
   readonly landedChange?: LandedChange;
   readonly verdicts: readonly VerdictSummary[];
-  /** Commit whose tree the verdicts are about: its own, or the last one of the batch that it landed with. */
+  /** The commit that `verdicts` describe: its own, or the last one of the batch that it landed with. */
   readonly checkedAs?: string | null;
-  /** Why the last attempt's change is held; empty or missing in every other state. */
+  /** Why the last attempt's change is held. Empty or absent unless the task is `held`. */
   readonly needsReview?: readonly ReviewReason[];
-  /** Of a landed task: the reasons for review that `allow:` or an approval covered. */
+  /** For a landed task, the reasons for review that `allow:` or an approval covered. */
   readonly accepted?: readonly ReviewReason[];
-  /** Of a landed task: tests or checks that failed before its change and pass with it. */
+  /** For a landed task, the tests or checks that failed before its change and pass with it. */
   readonly verifiedBy?: readonly string[];
-  /** Of a landed task that is not verified: tests that pass with its change, and were not shown to fail without it. */
+  /** For a landed task that is not verified, the tests that pass with its change but were not shown to fail without it. */
   readonly newTests?: readonly string[];
-  /** Of a landed task: the derived files that were regenerated in its commit. */
+  /** For a landed task, the derived files that were regenerated in its commit. */
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
   /** Tests that failed and then passed while its changes were checked. */
   readonly flaky?: readonly string[];
   /** It landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
-  /** It has used its attempts, and the senior agent has the last one. */
+  /** True if it has used up its attempts and the senior agent gets a final one. */
   readonly escalated?: boolean;
-  /** Who added it while the run was live. Its claims restrict it, but waive no review. */
+  /** The person who added it while the run was live. Its claims restrict it, but waive no review. */
   readonly addedBy?: string;
-  /** Oldest first. The texts of old ones are emptied to fit the record; the ledger has all. */
+  /** Oldest first. Old texts are emptied to keep the record within its size limit, but the ledger keeps them all. */
   readonly messages?: readonly TaskMessage[];
-  /** A reply has come, and the task continues for it as soon as its running step has ended. */
+  /** True if a reply has arrived, which the task handles as soon as its running step has ended. */
   readonly hasNewReply?: boolean;
   /** A person's edits, which become the change of the next attempt. */
   readonly edit?: { readonly change: string; readonly base: string; readonly by: string } | null;
-  /** Of a task that a reply to a landed one has added: the first task of that conversation. */
+  /** For a follow-up task, created by a reply to a landed task: the first task of that conversation. */
   readonly follows?: string;
-  /** Of a follow-up whose commit has another one as its second parent. */
+  /** For a follow-up task whose commit has another commit as its second parent. */
   readonly merge?: TaskMerge;
-  /** Each becomes a follow-up once this task has landed. */
+  /** Pending merges, each of which becomes a follow-up task once this task has landed. */
   readonly merges?: readonly MergeRequest[];
-  /** Who cancelled it. It becomes `failed` as soon as its running step has ended. */
+  /** The person who cancelled it. It becomes `failed` as soon as its running step has ended. */
   readonly cancelledBy?: string;
-  /** What its running agent or reviewer has reported so far. */
+  /** The usage that its running agent or reviewer has reported so far. */
   readonly metered?: AgentUsage | null;
   /** The reviewer has yet to finish with the last attempt's change; `budget` is reserved for it while it runs. */
   readonly reviewer?: { readonly budget: number | null } | null;

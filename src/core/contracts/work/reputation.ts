@@ -1,4 +1,7 @@
-/** What an agent declares about itself (its card) and what earlier runs have shown (its standing). Integers only. */
+/**
+ * What a run's agent declares about itself (its *card*), and its reputation from earlier runs (its *standing*). All numbers are
+ * integers.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
 import { closed, Count, Name } from './fields.ts';
@@ -7,7 +10,7 @@ import { closed, Count, Name } from './fields.ts';
 export const Capability = Type.String({ pattern: '^[a-z0-9][a-z0-9+#._/-]{0,63}$' });
 export const CAPABILITIES_MAX = 64;
 
-/** The price on the card is the agent's `attemptPrice`. */
+/** An agent's declared capabilities. Its price is not here, but in the agent's `attemptPrice`. */
 export const AgentCard = Type.Object(
   {
     capabilities: Type.Array(Capability, { maxItems: CAPABILITIES_MAX }),
@@ -18,7 +21,10 @@ export const AgentCard = Type.Object(
 export type AgentCard = Static<typeof AgentCard>;
 
 const Thousandths = Type.Integer({ minimum: 0, maximum: 1000 });
-/** Decayed counts of first attempts and reverts in thousandths: a verdict of today adds 1000. */
+/**
+ * Counts of successes and failures (from first attempts and reverts) that decay with age. They are in thousandths, so a result
+ * from today adds 1000.
+ */
 const tally = { successes: Count, failures: Count };
 
 /** An agent's reputation when a session starts. It leaves out the run's own attempts, which the run has in its records. */
@@ -27,15 +33,15 @@ export const AgentStanding = Type.Object(
     ...tally,
     /** The same counts over the tasks that required a capability. */
     capabilities: Type.Array(Type.Object({ name: Capability, ...tally }, closed), { maxItems: CAPABILITIES_MAX }),
-    /** Of one attempt, in micro-units; null = no attempt has a known cost. */
+    /** The mean cost of an attempt in millionths of the currency unit, or null if no attempt has a known cost. */
     meanCost: Type.Union([Count, Type.Null()]),
     /** Changes that landed and were not reverted. Not decayed. */
     landed: Count,
     /** Changes that landed and were reverted. Not decayed. */
     reverted: Count,
-    /** EigenTrust. 500 if the ratings of other agents neither raise nor lower it. */
+    /** The EigenTrust value. 500 if the ratings of other agents neither raise nor lower it. */
     trust: Thousandths,
-    /** 500 for an agent without verdicts. */
+    /** The overall reputation. 500 for an agent without results. */
     score: Thousandths,
   },
   closed,

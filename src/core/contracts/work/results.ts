@@ -1,4 +1,6 @@
-/** The verified result of a task: an immutable register that is written when its change lands, and that dependent tasks receive. */
+/**
+ * The verified result of a task. It is written once, when the task's change lands, and is passed to the tasks that depend on it.
+ */
 import type { VerdictSummary } from './verdicts.ts';
 
 export interface ChangedFile {
@@ -9,11 +11,11 @@ export interface ChangedFile {
 export interface ChangedSignature {
   readonly path: string;
   readonly status: 'added' | 'changed' | 'removed';
-  /** The declaration without its body or value, on one line. Of a removed one, as it was. */
+  /** The declaration on one line, without its body or value. For a removed declaration, its last form. */
   readonly signature: string;
 }
 
-/** What one commit changed, read from git's objects. It holds nothing that an agent said. */
+/** What one commit changed. It is read from git's objects and contains no claims by an agent. */
 export interface LandedChange {
   readonly files: readonly ChangedFile[];
   readonly filesOmitted: number;
@@ -38,6 +40,6 @@ export interface TaskResult extends LandedChange {
 /** The results of the tasks that a task needs, in the order of its `needs`. */
 export interface Dependencies {
   readonly results: readonly TaskResult[];
-  /** Results beyond the size limit. */
+  /** The number of results that were left out because of the size limit. */
   readonly resultsOmitted: number;
 }

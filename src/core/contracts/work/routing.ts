@@ -30,6 +30,6 @@ export interface RouteReason {
     | 'escalation'
     | 'senior'
     | 'stolen';
-  /** For people, with the estimates that decided. */
+  /** A readable explanation, with the estimates that determined the choice. */
   readonly detail: string;
 }
