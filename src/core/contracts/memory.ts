@@ -426,7 +426,7 @@ export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('
 export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notice);
 export type Resolved = Static<typeof Resolved>;
 
-/** The host's owner declares which other host an agent runs on. */
+/** An operator declares which host an agent runs on. */
 export const MeetIntent: Contract<{ agent: string; host: string }> = builtInContract(
   'memory.intent.meet.v1',
   Type.Object({ agent: Who, host: Who }, closed),

@@ -1,7 +1,7 @@
 /**
- * AsyncAPI 3.1 of a registry: one document that other tools read. Deterministic: sorted by name, no time, no machine. Channels
- * are topics with the realm and the bucket as parameters; what AsyncAPI has no word for stands under `x-skein`.
- * Source: https://www.asyncapi.com/docs/reference/specification/v3.1.0
+ * Exports a contract registry as an AsyncAPI 3.1 document (https://www.asyncapi.com/docs/reference/specification/v3.1.0). The
+ * output is deterministic: it is sorted by name and has no timestamps or machine details. Each contract's topic becomes a channel
+ * with the realm and the bucket as parameters. Options that AsyncAPI cannot express go under `x-skein`.
  */
 import { assert } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -25,9 +25,9 @@ export interface AsyncApi {
 
 export interface AsyncApiInfo {
   readonly title: string;
-  /** Of the document: usually the version of the program that wrote it. */
+  /** The document's version, usually that of the program that wrote it. */
   readonly version: string;
-  /** Older names by type. */
+  /** Returns the legacy names of a contract type. */
   readonly aliases?: (type: string) => readonly string[];
 }
 
@@ -105,7 +105,10 @@ function termsOf(contract: Contract, number: number, aliases: readonly string[])
   return { number, version: `${version}.${minor}`, hash, ...terms, ...(aliases.length === 0 ? {} : { aliases }) };
 }
 
-/** The schema under the name of its contract; what it refers to beside it, so that every reference is one of this document. */
+/**
+ * Adds a contract's schema under its type name. The definitions that it refers to are added beside it, so that every `$ref` stays
+ * within the document.
+ */
 function addSchema({ type, schema }: Contract, schemas: Record<string, JsonSchema>): void {
   const { root, defs, trouble, malformed } = bundle(schema);
   assert(trouble.length === 0 && malformed === null, `${type} cannot be exported to AsyncAPI: ${malformed ?? trouble[0]}`);
@@ -120,10 +123,10 @@ function addSchema({ type, schema }: Contract, schemas: Record<string, JsonSchem
 }
 
 const text = { type: 'string' } as const;
-/** CloudEvents know integers of 32 bits only; counters are larger and travel as text. */
+/** CloudEvents integers have only 32 bits, so counters are sent as decimal strings. */
 const counter = { type: 'string', pattern: '^[0-9]{1,16}$' } as const;
 
-/** The attributes of a message as JSON at the edges: CloudEvents 1.0.2, whose extension names are lower case. */
+/** The schema of a message's attributes in external JSON form: CloudEvents 1.0.2, whose extension names are lower case. */
 const ENVELOPE: SchemaObject = {
   type: 'object',
   description: 'The attributes of the CloudEvent that carries a message',

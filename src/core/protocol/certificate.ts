@@ -1,13 +1,22 @@
 /**
- * Delegation certificates: an agent's own key says that a host may speak for the agent until a time, in messages of some kinds.
- * So the host's key, or its session, can answer for whole frames. Names a host, not its key: the host's keys rotate.
- * Owns the bytes and their check; what needs the agent's own signature all the same is `needsOwnSignature`.
+ * Delegation certificates. With one, an agent authorizes a host to send some kinds of message on its behalf for a limited time,
+ * so that the host can authenticate a whole frame at once. A certificate names the host rather than its key, because keys rotate.
+ * `needsOwnSignature` selects the messages that the agent must still sign itself.
  *
- *   0 u8 layout (1) · 1 u8 kinds (bit 0 intent, 1 event, 2 state, 3 audit, 4 dlq) · 2 u8 agent's length · 3 u8 host's length
- *   4 16 B key id of the agent · 20 u64 from ms · 28 u64 until ms · 36 agent · host · then 64 B signature over all before it
+ * The layout is big-endian:
  *
- * Big endian. One meaning has one form: unknown bits, other lengths and names of other shapes are refused. Nothing but the
- * fixed part is looked at before the signature holds.
+ *   offset  size  field
+ *   0       1     layout version (1)
+ *   1       1     kinds: bit 0 intent, 1 event, 2 state, 3 audit, 4 dlq
+ *   2       1     length of the agent's name
+ *   3       1     length of the host's name
+ *   4       16    id of the agent's key
+ *   20      8     valid from, in ms
+ *   28      8     valid until, in ms
+ *   36            agent name, host name, and a 64-byte signature over all preceding bytes
+ *
+ * The encoding is canonical: unknown bits, wrong lengths and malformed names are rejected. Only the fixed-size header is read
+ * before the signature is verified.
  */
 import { assert, concat, fromUtf8, type Millis, utf8 } from '../kernel/index.ts';
 import type { Contract, ContractKind } from './contract.ts';
@@ -17,7 +26,7 @@ import type { Refusal } from './refusal.ts';
 
 const HEAD_BYTES = 36;
 export const CERTIFICATE_BYTES_MAX: number = HEAD_BYTES + 255 + 255 + SIGNATURE_BYTES;
-/** Renewing costs one signature on the same host; a day bounds what a lost host can still say. */
+/** Renewal costs only one local signature, and a day limits how long a compromised host can act for the agent. */
 export const CERTIFICATE_LIFE_MAX: Millis = 24 * 60 * 60 * 1000;
 
 const KINDS: readonly ContractKind[] = ['intent', 'event', 'state', 'audit', 'dlq'];
@@ -31,7 +40,7 @@ export interface Delegation {
   readonly until: Millis;
 }
 
-/** Throws `InvariantError` for names, kinds or times that a certificate cannot hold: the caller chose them. */
+/** Encodes and signs a certificate with the agent's key. Throws `InvariantError` for invalid names, kinds or times. */
 export function issueCertificate(delegation: Delegation, key: Signer): Uint8Array {
   const { agent, host, kinds, from, until } = delegation;
   assert(isPrincipal(agent) && agent.startsWith('agent:'), `"${agent}" is not a valid agent name`);
@@ -59,11 +68,13 @@ export function issueCertificate(delegation: Delegation, key: Signer): Uint8Arra
 }
 
 export type OpenedCertificate =
-  /** `key`: the id of the one that signed, as text. */
+  /** `key` is the id of the signing key, as text. */
   | { readonly ok: true; readonly delegation: Delegation; readonly key: string }
   | { readonly ok: false; readonly refusal: Refusal };
 
-/** Reads a certificate that came from outside: bounds, then the key and its signature at `now`, then the rest. Never throws. */
+/**
+ * Parses an untrusted certificate. Checks its size, then its key and signature as of `now`, and then its fields. Never throws.
+ */
 export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): OpenedCertificate {
   const end = bytes.length - SIGNATURE_BYTES;
   if (bytes.length > CERTIFICATE_BYTES_MAX || end < HEAD_BYTES || end !== HEAD_BYTES + bytes[2]! + bytes[3]!) {
@@ -88,7 +99,7 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   return { ok: true, delegation: { agent, host, kinds, from, until }, key: keyText(id) };
 }
 
-/** Whether the host may say this for the agent now; null: it may. */
+/** Checks that the delegation lets this host send this kind of message for this agent at `now`. Returns null if it does. */
 export function speaksFor(
   delegation: Delegation,
   said: { readonly agent: string; readonly host: string; readonly kind: ContractKind },
@@ -105,7 +116,10 @@ export function speaksFor(
   return null;
 }
 
-/** No certificate covers these: intents with a risk, and every contract that says so (halt, resume, policy, membership, negotiation of peers). */
+/**
+ * Whether a message needs the agent's own signature despite a certificate. This applies to gated intents and to contracts with
+ * `signing: 'each'`, such as halts, resumes, policies, membership and peer negotiation.
+ */
 export function needsOwnSignature(contract: Pick<Contract, 'kind' | 'risk' | 'signing'>): boolean {
   return contract.signing === 'each' || (contract.kind === 'intent' && contract.risk === 'gated');
 }

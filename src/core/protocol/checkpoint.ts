@@ -1,13 +1,14 @@
 /**
- * Checkpoints: what a log says about itself, signed, in a text that tools of others read as well: its origin, how many entries
- * it has, their root and when that was. A witness that saw that the log only grew countersigns the same text. Signing and
- * verifying are handed in; who holds which key is not decided here.
- * Source: C2SP tlog-checkpoint, signed-note (Ed25519, signature type 0x01) and tlog-cosignature (Ed25519, type 0x04).
+ * Checkpoints: signed statements of a Merkle log's origin, size, root and time, in a standard text format that other tools can
+ * read. A witness that has verified that the log only grew countersigns the same text. The caller supplies the keys and the
+ * signing and verification functions.
  *
- *   skein/default/0123456789ab                                        origin, also the key's name
- *   20000                                                             entries
- *   CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=                      Merkle root
- *   at 1766000000000                                                  host time in ms; an extension line, absent in older ones
+ * The formats are C2SP tlog-checkpoint, signed-note (Ed25519, signature type 0x01) and tlog-cosignature (Ed25519, type 0x04):
+ *
+ *   skein/default/0123456789ab                        origin, also the key's name
+ *   20000                                             number of entries
+ *   CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=      Merkle root
+ *   at 1766000000000                                  host time in ms; an extension line, absent in older checkpoints
  *
  *   — skein/default/0123456789ab Az3grlgtzPICa5OS8npVmf1Myq/5IZniMp+ZJurmRDeOoRDe4URYN7u5/Zhcyv2q1gGzGku9nTo+zyWE+xeMcTOAYQ8=
  */
@@ -19,7 +20,7 @@ export interface Checkpoint {
   readonly size: number;
   /** 32 bytes. */
   readonly root: Uint8Array;
-  /** When it was signed; later than every other checkpoint of this log before it. */
+  /** When it was signed. Strictly later than every earlier checkpoint of this log. */
   readonly at?: Millis;
 }
 
@@ -28,24 +29,24 @@ export interface NoteKey {
   readonly name: string;
   /** Ed25519, 32 bytes. */
   readonly publicKey: Uint8Array;
-  /** Of a witness: its signatures state when it looked, and never stand for the log's own. */
+  /** Marks a witness's key. Its signatures include a timestamp, and never count as the log's own signature. */
   readonly witness?: true;
 }
 
 export interface NoteSigner extends NoteKey {
-  /** Ed25519 over these bytes, 64 bytes. */
+  /** Returns the 64-byte Ed25519 signature of these bytes. */
   sign(bytes: Uint8Array): Uint8Array;
 }
 
-/** A note as it reads; nothing about it is proven. */
+/** A parsed signed note, whose signatures have not been verified. */
 export interface Note {
   readonly checkpoint: Checkpoint;
-  /** What is signed. */
+  /** The text that the signatures cover. */
   readonly text: string;
   readonly signatures: readonly { readonly name: string; readonly keyHash: Uint8Array; readonly signature: Uint8Array }[];
 }
 
-/** Who countersigned, and the second in which it did. */
+/** A witness, and the time of its signature with a precision of one second. */
 export interface Countersignature {
   readonly name: string;
   readonly at: Millis;
@@ -60,7 +61,7 @@ export type OpenedNote =
     }
   | { readonly ok: false; readonly detail: string };
 
-const NOTE_CHARACTERS_MAX = 16 * 1024; // a checkpoint with a hundred witnesses
+const NOTE_CHARACTERS_MAX = 16 * 1024; // enough for a checkpoint with a hundred witnesses
 const SIGNATURES_MAX = 100;
 const ED25519 = 0x01;
 const COSIGNATURE = 0x04;
@@ -77,7 +78,7 @@ export function signNote(text: string, signer: NoteSigner, hash: Hash): string {
   return `${text}\n— ${signer.name} ${signature}\n`;
 }
 
-/** The note with one more signature. What it says must have been checked before: see `witness.ts`. */
+/** Appends a witness's signature to a note. The caller must have verified the checkpoint first (see `witness.ts`). */
 export function countersign(note: string, witness: NoteSigner, at: Millis, hash: Hash): string {
   assert(NAME.test(witness.name) && witness.witness === true, `"${witness.name}" is not a valid witness`);
   const seconds = Math.floor(at / 1000);
@@ -92,7 +93,7 @@ function countersigned(text: string, seconds: number): Uint8Array {
   return utf8(`cosignature/v1\ntime ${seconds}\n${text}`);
 }
 
-/** Null for a text that is no checkpoint in a signed note. */
+/** Parses a signed note without verifying it. Returns null if the text is not a checkpoint in that format. */
 export function parseNote(note: string): Note | null {
   if (note.length > NOTE_CHARACTERS_MAX || !note.endsWith('\n')) return null;
   const end = note.lastIndexOf('\n\n');
@@ -116,7 +117,7 @@ export function parseNote(note: string): Note | null {
   return { checkpoint, text, signatures };
 }
 
-/** The notes of a text that holds several, one after the other. */
+/** Splits concatenated notes. */
 export function splitNotes(text: string): readonly string[] {
   return text
     .split(/(?<=^— .*\n)(?!— )/m)
@@ -124,8 +125,10 @@ export function splitNotes(text: string): readonly string[] {
     .filter((note) => note !== '');
 }
 
-/** Whether one of these keys signed the note, and which witnesses among them countersigned it; a signature of a key that is known and
- *  does not verify refuses all of it. */
+/**
+ * Verifies that one of `keys` signed the note, and lists the witnesses among them that countersigned it. Signatures by unknown
+ * keys are ignored, but an invalid signature by a known key rejects the note.
+ */
 export function openNote(
   note: string,
   keys: readonly NoteKey[],
@@ -153,16 +156,16 @@ export function openNote(
 }
 
 function secondsOf(signature: Uint8Array): number {
-  if (signature.length < TIME_BYTES) return 0; // it verifies no more than one that was cut elsewhere
+  if (signature.length < TIME_BYTES) return 0; // a truncated signature fails verification anyway
   return Number(new DataView(signature.buffer, signature.byteOffset, signature.byteLength).getBigUint64(0));
 }
 
-/** Whether a signature under this key is on it; not whether it holds. */
+/** Whether the note has a signature line for this key. The signature is not verified. */
 export function isSignedBy({ signatures }: Note, key: NoteKey, hash: Hash): boolean {
   return signatures.some((one) => one.name === key.name && equalBytes(one.keyHash, keyHash(key, hash)));
 }
 
-/** The key as one line of text: name, hash of name and key, type and key. */
+/** Formats a verifier key as `<name>+<key hash>+<type and public key in base64>`. */
 export function noteKey(key: NoteKey, hash: Hash): string {
   return `${key.name}+${hex(keyHash(key, hash))}+${base64(typedKey(key))}`;
 }

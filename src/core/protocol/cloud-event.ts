@@ -1,12 +1,12 @@
 /**
- * An envelope as a CloudEvent 1.0.2 in its JSON format, for the edges where other programs listen and speak. Lossless both
- * ways: what is written here and read here is the same envelope, and an event of another program goes back under its own id. What has
- * no place in an envelope (an unknown attribute, binary data) is refused by name rather than dropped.
+ * Converts between envelopes and CloudEvents 1.0.2 in JSON format, for exchanging messages with other programs. The conversion is
+ * lossless in both directions, and a foreign event keeps its own id when it is written back. Anything that an envelope cannot
+ * represent, such as an unknown attribute or binary data, is rejected instead of dropped.
  *
- * `id source type time subject dataschema data` are CloudEvents' own, `traceparent` and `sequence` its documented extensions,
- * the rest extensions of a fleet: lower-case letters and digits, as the specification asks. Its integers end at 2^31, so counters and spans
- * travel as decimal text; its attributes hold no lists, so lists travel as JSON text. An attribute that is not there means null,
- * empty, or the default that the table below names.
+ * `id`, `source`, `type`, `time`, `subject`, `dataschema` and `data` are standard attributes, and `traceparent` and `sequence`
+ * are documented extensions. The rest are Skein's extensions, with lower-case names as the specification requires. CloudEvents
+ * has only 32-bit integers and no lists, so counters and durations are sent as decimal strings, and lists as JSON strings. An
+ * absent attribute means null, empty or the field's default.
  */
 import { type Id, isId, type Json, type Millis, type Priority, utf8 } from '../kernel/index.ts';
 import { findProblem, parseForeignJson } from './depth.ts';
@@ -20,9 +20,9 @@ import { Writer } from './wire-lanes.ts';
 import type { Result } from './wire-table.ts';
 
 const TIME_MAX = 253_402_300_799_999; // RFC 3339 ends with the year 9999
-const SCHEMA_PREFIX = 'nih:sha-256;'; // RFC 6920: a thing named by its hash, in hexadecimal
+const SCHEMA_PREFIX = 'nih:sha-256;'; // RFC 6920: a name made of a hexadecimal hash
 
-/** Name of the attribute and of the field, for the fields of text that may be empty. */
+/** Pairs of attribute name and envelope field, for the optional string fields. */
 const NAMES = [
   ['subject', 'subject'],
   ['audience', 'audience'],
@@ -43,7 +43,10 @@ const SPANS = [
   ['processing', 'expectedProcessing'],
 ] as const satisfies readonly (readonly [string, keyof Coordination])[];
 
-/** `invalid`: it holds what a CloudEvent cannot say, or breaks a limit of foreign JSON that its reader would refuse. */
+/**
+ * Serializes an envelope. Fails with `invalid` if a CloudEvent cannot represent it, or if it exceeds the limits that
+ * `readCloudEvent` applies.
+ */
 export function writeCloudEvent(envelope: Envelope): Result<Uint8Array> {
   const problem = findUnsayable(envelope);
   if (problem !== null) return refused(`message ${envelope.id} cannot be written as a CloudEvent: ${problem}`);
@@ -113,7 +116,7 @@ function findUnsayable(envelope: Envelope): string | null {
   if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
     return 'its priority or routing is invalid';
   if (coordination !== null && !isCoordinated(coordination)) return 'its coordination attributes are invalid';
-  // Where JSON.stringify would drop or change something, the wire form says no.
+  // Check the data with the binary encoder, which rejects any value that JSON.stringify would drop or change.
   const probe = new Writer();
   if (!ANY_SHAPE.write(envelope.data, probe) || probe.flushText() < 0) return probe.explain();
   return null;
@@ -148,8 +151,8 @@ function rfc3339(time: number, finer = ''): string {
 // ---- reading ---------------------------------------------------------------------------------------------------------
 
 /**
- * One CloudEvent in the JSON format; `now` is the time of one that says none. Whether its contract takes the data is for the host, as
- * with any other message.
+ * Parses one CloudEvent. `now` is used if it has no time. The host validates the data against the contract later, as for any
+ * message.
  */
 export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope> {
   const parsed = parseForeignJson(bytes);
@@ -219,7 +222,7 @@ function coordinationOf(from: Attributes): Coordination {
   };
 }
 
-/** Takes the attributes of one event, remembers which were asked for and the first that was not what it has to be. */
+/** Reads the attributes of one event, and records which were read and the first problem found. */
 class Attributes {
   problem: string | null = null;
   readonly #event: Readonly<Record<string, Json>>;
@@ -233,7 +236,10 @@ class Attributes {
     this.problem ??= problem;
   }
 
-  /** An attribute that nobody asked for has no place in an envelope. */
+  /**
+   * Describes the first attribute that was never read, which an envelope therefore cannot represent. Returns null if there is
+   * none.
+   */
   unknown(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#asked.has(each));
     return name === undefined ? null : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
@@ -245,7 +251,7 @@ class Attributes {
   }
 
   has(name: string): boolean {
-    return this.any(name) !== null; // the JSON format takes null for an attribute that is not there
+    return this.any(name) !== null; // the JSON format treats null as an absent attribute
   }
 
   text(name: string, otherwise?: string): string {
@@ -302,13 +308,16 @@ class Attributes {
 const RFC_3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,3})(\d{0,6}?)0*)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
 
 interface Instant {
-  /** Host milliseconds. */
+  /** Whole milliseconds since the Unix epoch. */
   readonly time: Millis;
-  /** Digits below, without zeros at the end. */
+  /** The sub-millisecond digits, without trailing zeros. */
   readonly finer: string;
 }
 
-/** null: also for a day that no calendar has, a leap second, and what a nanosecond cannot hold. */
+/**
+ * Parses an RFC 3339 time. Returns null if it is malformed or out of range, or has an impossible date, a leap second or more than
+ * nanosecond precision.
+ */
 function instantOf(text: string): Instant | null {
   const match = RFC_3339.exec(text);
   if (match === null) return null;

@@ -1,4 +1,4 @@
-/** The one wording, for commits, summaries and reports, of what is known about whether a landed task is really done. */
+/** Describes how well a landed task's completion was verified. Commit messages, summaries and reports all use this wording. */
 
 const NAMES_MAX = 3;
 

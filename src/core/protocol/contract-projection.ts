@@ -1,7 +1,8 @@
 /**
- * Closed at the producer, projected at the consumer: a consumer keeps of a message what its own schema knows and drops the
- * rest, so that a producer that is one minor version ahead is understood. A message that fits as it is stays as it is. In a
- * union the part that fits wins, else the one that keeps most. Never adds, renames or converts anything.
+ * Projects a message onto the consumer's schema. Producers send only declared fields, and consumers drop the fields that their
+ * own schema does not know, so they can read messages of a newer minor version. A message that is already valid is left
+ * unchanged. For a union, a branch that matches wins, and otherwise the one that keeps the most data. Projection never adds,
+ * renames or converts anything.
  */
 import type { Contract } from './contract.ts';
 import { type Checker, checking } from './schema.ts';
@@ -23,14 +24,17 @@ export type Projected<T> =
     }
   | { readonly ok: false; readonly findings: readonly string[] };
 
-/** Paths reported for one message: a sample for the audit, not a copy of the message. */
+/** The most dropped paths to report for one message. They are only a sample for auditing. */
 const DROPPED_MAX = 16;
-/** The bound of a message on the wire. */
+/** The maximum nesting depth of a message on the wire. */
 const DEPTH_MAX = 64;
 
 const projectors = new WeakMap<object, Projector>();
 
-/** What a consumer of `contract` may read of `value`. Frozen input is not changed; without anything to drop, `value` itself is returned. */
+/**
+ * Projects `value` onto the contract's schema and validates the result. The input is never mutated, and is returned as is if
+ * nothing must be dropped.
+ */
 export function projectMessage<T>(contract: Contract<T>, value: unknown): Projected<T> {
   if (contract.check(value)) return { ok: true, value, dropped: [] };
   const { value: kept, dropped } = projectorOf(contract.schema).project(value);
@@ -43,7 +47,7 @@ export function projectorOf(schema: object): Projector {
   return known;
 }
 
-/** What a union made of the value at one place. */
+/** The cached result of projecting a value onto a union at one path. */
 interface Choice {
   readonly parts: readonly JsonSchema[];
   readonly path: string;
@@ -54,7 +58,7 @@ interface Choice {
 export class Projector {
   readonly #bundle: Bundle;
   readonly #checks = new Map<JsonSchema, Checker>();
-  /** By value, for one message. Each part of a union comes to the same unions below it: asked anew, time would multiply by level. */
+  /** Caches union choices by value during one projection. Without it, nested unions would take exponential time. */
   readonly #chosen = new Map<unknown, readonly Choice[]>();
   #dropped: string[] = [];
 
@@ -74,7 +78,7 @@ export class Projector {
   #walk(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
     if (typeof schema === 'boolean' || value === null || typeof value !== 'object' || depth > DEPTH_MAX) return value;
     let out: unknown = value;
-    // Only in what is malformed do references go round without a step into the value.
+    // Skip references in a malformed schema, where they could form a cycle that never descends into the value.
     if (typeof schema.$ref === 'string' && this.#bundle.malformed === null) {
       const target = this.#bundle.defs[schema.$ref.slice('#/$defs/'.length)];
       if (target !== undefined) out = this.#walk(target, out, path, depth);
@@ -120,7 +124,10 @@ export class Projector {
     return changed ? out : value;
   }
 
-  /** The part that accepts the value whole; else the one that accepts most of it; else the value as it is, to be refused. */
+  /**
+   * Projects onto a union. Prefers a branch that accepts the value unchanged, and then the one that keeps the most of it. If none
+   * fits, the value is returned unchanged and fails validation later.
+   */
   #best(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): unknown {
     if (parts.some((part) => this.#accepts(part, value))) return value;
     const before = this.#dropped;
@@ -170,19 +177,19 @@ const SENSITIVE = [
 const SHAPE = ['properties', 'additionalProperties', 'patternProperties', 'required', 'items', 'prefixItems'];
 
 /**
- * True when "the consumer accepts v after projection" means exactly "v fits the schema with its closed objects opened". Then
- * the evolution checker may reason about the opened schema; elsewhere it asks for more. Every contract of the catalogue is such.
+ * Whether projecting and then validating is equivalent to validating against the schema with its closed objects opened. If so,
+ * the compatibility checker can reason about the opened schema, and otherwise it is stricter. Every built-in contract qualifies.
  */
 export function isProjectable(of: Bundle): boolean {
   const plain = (part: JsonSchema): boolean => {
     if (typeof part === 'boolean') return true;
     const inPlace = part.anyOf !== undefined || part.$ref !== undefined;
     const shaped = SHAPE.some((keyword) => part[keyword] !== undefined);
-    // A set of scalars loses nothing to projection.
+    // Projection cannot change scalars, so it cannot break their uniqueness.
     const scalars =
       part.uniqueItems === true && isSchemaObject(part.items) && isScalar(part.items) && part.prefixItems === undefined;
     if (SENSITIVE.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars))) return false;
-    // A closed object that requires what it does not know accepts nothing; opened, it would.
+    // A closed object that requires an undeclared property accepts nothing, but its opened form would accept values.
     const known = isSchemaObject(part.properties) ? part.properties : {};
     if (
       part.additionalProperties === false &&
@@ -200,7 +207,10 @@ export function isProjectable(of: Bundle): boolean {
 const isScalar = (part: SchemaObject): boolean =>
   ['string', 'number', 'integer', 'boolean', 'null'].includes(part.type as string);
 
-/** The bundle with every closed object opened: what a projecting consumer accepts, where `isProjectable`. */
+/**
+ * Removes every `additionalProperties: false`. If `isProjectable` is true, the result describes what a projecting consumer
+ * accepts.
+ */
 export function opened(of: Bundle): Bundle {
   const open = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;

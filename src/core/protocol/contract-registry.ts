@@ -1,35 +1,37 @@
 /**
- * The contracts a host knows, by type and by number, and what two hosts that meet make of each other's list. Pure: who sends
- * the lists, and what becomes of a message without a contract, is the host's. A number is a contract's place on the wire: given
- * once, never used again for another one.
+ * The contracts that a host knows, by type and by wire number, and the negotiation in which two hosts compare their lists. A wire
+ * number is never reassigned. The module does no I/O: the host exchanges the lists and handles messages with unknown contracts.
  */
 import { assert } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import type { Refusal } from './refusal.ts';
 
-/** What hosts tell each other of a contract when they meet. */
+/** How a host describes a contract to a peer during the handshake. */
 export interface ContractIdentity {
   /** `domain.kind.name.vN`. */
   readonly type: string;
   readonly minor: number;
   readonly hash: string;
-  /** The number by which the teller will name it in this session. */
+  /** The number that the announcing host uses for it in this session. */
   readonly number: number;
 }
 
-/** same: one schema. projected: another minor version; the consumer keeps what it knows. unknown: its messages become dead letters. */
+/**
+ * How this host reads one of the peer's contracts. `same`: the schemas are identical. `projected`: the minor versions differ, so
+ * unknown fields are dropped. `unknown`: its messages become dead letters.
+ */
 export type Understanding =
   | { readonly how: 'same' | 'projected'; readonly contract: Contract }
   | { readonly how: 'unknown'; readonly refusal: Refusal };
 
 export type Agreement =
-  /** By the number that the other host uses. */
+  /** The result of the negotiation, keyed by the peer's wire numbers. */
   | { readonly ok: true; readonly byNumber: ReadonlyMap<number, Understanding> }
   | { readonly ok: false; readonly refusal: Refusal };
 
 /** Numbers fit 16 bits in a frame. */
 export const CONTRACT_NUMBER_MAX = 65_535;
-/** Below are Skein's own; a fleet's own contracts are counted from here in the order in which they are registered. */
+/** Lower numbers are reserved for built-in contracts. User contracts are numbered from here in order of registration. */
 export const FLEET_CONTRACTS_FROM = 4096;
 const HASH = /^[0-9a-f]{64}$/;
 const TYPE = /^([a-z][a-z0-9-]*\.[a-z]+\.[a-z][a-z0-9-]*)\.v([1-9][0-9]{0,8})$/;
@@ -40,7 +42,10 @@ export class ContractRegistry {
   readonly #numbers = new Map<string, number>();
   #next = FLEET_CONTRACTS_FROM;
 
-  /** The same contract again changes nothing. Throws `InvariantError` for another contract under a taken name, version or number. */
+  /**
+   * Registers a contract. Adding the same one again has no effect. Throws `InvariantError` if a different contract has its type
+   * or number.
+   */
   add(contract: Contract, number?: number): void {
     const known = this.#byType.get(contract.type);
     if (known !== undefined) {
@@ -78,7 +83,7 @@ export class ContractRegistry {
     return this.#numbers.get(type);
   }
 
-  /** In the order of their numbers. */
+  /** All contracts, ordered by number. */
   list(): readonly Contract[] {
     return [...this.#byNumber].toSorted(([a], [b]) => a - b).map(([, contract]) => contract);
   }
@@ -88,8 +93,8 @@ export class ContractRegistry {
   }
 
   /**
-   * What this host understands of what the other one says. Refused as a whole when both hold the same version of a contract
-   * with different meanings, or when the list makes no sense: then neither side may trust the other's words.
+   * Compares a peer's contract list with this registry. Rejects the whole list if it is malformed, or if the same version of a
+   * contract has different hashes, because the hosts could then misread each other's messages.
    */
   meet(theirs: readonly ContractIdentity[]): Agreement {
     const byNumber = new Map<number, Understanding>();
@@ -116,7 +121,7 @@ export class ContractRegistry {
     return { ok: true, byNumber };
   }
 
-  /** Why a message of this type cannot be read here: the name, or only its major version. */
+  /** The refusal for a message of an unregistered type. It lists the known major versions, if only the version is unknown. */
   unknown(type: string): Refusal {
     const name = TYPE.exec(type)?.[1];
     const others = name === undefined ? [] : this.list().filter((each) => each.type.startsWith(`${name}.v`));

@@ -1,6 +1,6 @@
 /**
- * Contracts: what may be said on the bus. One definition gives the static type, the JSON Schema 2020-12 document,
- * the compiled checker, the topic and the hash by which two hosts find out whether they mean the same thing.
+ * Contracts, the named and versioned message types. One definition provides the static type, the JSON Schema 2020-12 document,
+ * the compiled validator, the topic, and a hash with which two hosts check that their definitions agree.
  */
 import type { Static, TSchema } from 'typebox';
 import {
@@ -189,7 +189,10 @@ export function defineContract(
   });
 }
 
-/** One of Skein's own contracts. A test of the catalogue looks for mistakes in their schemas, so that not every process has to. */
+/**
+ * Defines a built-in contract. It skips the checks for schema mistakes, which a test of the catalogue runs once instead of every
+ * process.
+ */
 export function builtInContract<S extends TSchema>(
   type: string,
   schema: S,
@@ -248,7 +251,7 @@ function assemble<T, R, I>(
   return Object.freeze(Object.assign(new Meaning(type, data.schema, terms), data, terms, named));
 }
 
-/** By shape, because a fleet's file may have loaded another copy of this package. */
+/** A structural check, because a fleet's file may have loaded another copy of this package. */
 export function isContract(value: unknown): value is Contract {
   const { type, check, explain } = (value ?? {}) as Partial<Contract>;
   return typeof type === 'string' && NAME.test(type) && typeof check === 'function' && typeof explain === 'function';
@@ -257,8 +260,10 @@ export function isContract(value: unknown): value is Contract {
 /** The rule for an option or argument that is a contract. */
 export const aContract: OptionRule = is.rule('a contract from defineContract()', isContract);
 
-/** What is worked out when it is first asked for. Not in a literal: with a getter of its own an object is a table of names to an engine,
- *  and every message looks into its contract. */
+/**
+ * Provides a contract's lazily computed `hash`. The getter is on a class because an own getter would put the contract object into
+ * V8's slow dictionary mode, and every message reads its contract.
+ */
 class Meaning {
   readonly #type: string;
   readonly #schema: TSchema;
@@ -273,15 +278,15 @@ class Meaning {
 
   get hash(): string {
     if (this.#digest !== null) return this.#digest;
-    const { minor, ...terms } = this.#terms; // minor 0 is not in the hash: it is what a contract has that never changed
+    const { minor, ...terms } = this.#terms; // Minor 0 is left out, so that a contract that never changed keeps its hash.
     const type = minor === 0 ? this.#type : `${this.#type}.${minor}`;
     return (this.#digest = sha256Hex(canonicalJson({ type, schema: meaningOf(this.#schema), terms })));
   }
 }
 
-/** Words for people: they may be corrected without anybody noticing on the wire. */
+/** Documentation keywords. They are not hashed, so they can be edited without affecting compatibility. */
 const ANNOTATIONS = new Set(['title', 'description', '$comment', 'examples', 'default', 'deprecated', 'readOnly', 'writeOnly']);
-/** Under these, keys are names that the author chose, and under those, data. */
+/** Keywords whose keys are user-chosen names instead of keywords. The values of the `DATA` keywords below are literal data. */
 const NAMED = new Set([
   'properties',
   'patternProperties',
@@ -293,7 +298,7 @@ const NAMED = new Set([
 ]);
 const DATA = new Set(['const', 'enum']);
 
-/** The schema as the hash sees it: without annotations, `required` as the set that it is. */
+/** Normalizes a schema for hashing: removes annotations and sorts `required`. */
 export function meaningOf(schema: unknown): unknown {
   const walk = (value: unknown, names: boolean): unknown => {
     if (Array.isArray(value)) return value.map((each) => walk(each, false));

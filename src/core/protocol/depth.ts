@@ -1,7 +1,7 @@
 /**
- * JSON from foreigners. One pass over the bytes finds what is too deep, too wide, too long or said twice,
- * before `JSON.parse` builds anything of it. Time is linear in the bytes, memory in the depth
- * and the keys of the objects that are open. Answers are values; nothing here throws, whatever the bytes.
+ * Parses untrusted JSON. A scan of the bytes rejects excessive depth, key counts and string lengths, and duplicate keys, before
+ * `JSON.parse` allocates anything. The scan takes linear time, and memory only for the keys of the currently open objects. Errors
+ * are returned, never thrown.
  */
 import { fromUtf8, type Json } from '../kernel/index.ts';
 import { DEPTH_MAX, FRAME_BYTES_MAX, KEYS_MAX, STRING_BYTES_MAX } from './limits.ts';
@@ -16,7 +16,10 @@ const CLOSE_OBJECT = 0x7d;
 const COMMA = 0x2c;
 const LETTER_U = 0x75;
 
-/** `invalid`: it breaks a limit or is no JSON. A number too large for a double comes out as infinite, as `JSON.parse` has it. */
+/**
+ * Fails with `invalid` if the input exceeds a limit or is not JSON. As with `JSON.parse`, a number too large for a double becomes
+ * infinite.
+ */
 export function parseForeignJson(bytes: Uint8Array): Result<Json> {
   const problem = findProblem(bytes);
   if (problem !== null) return refused(problem);
@@ -32,12 +35,12 @@ function refused(detail: string): Result<never> {
 }
 
 /**
- * What the limits say against it, or null. Exact for JSON; in anything else it may find nothing, and the parser will. Depth,
- * keys and strings are found without trusting that the text is JSON: a bracket outside a string is a bracket.
+ * Returns the first violated limit, or null. It does not validate the syntax, which is left to the parser, but it is safe on any
+ * input.
  */
 export function findProblem(bytes: Uint8Array): string | null {
   if (bytes.length > FRAME_BYTES_MAX) return `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`;
-  /** The keys of each open object; null for an array. */
+  /** A stack with the keys of each open object, or null for an open array. */
   const open: (Set<string> | null)[] = [];
   let keyNext = false;
   for (let at = 0; at < bytes.length; at++) {
@@ -73,7 +76,10 @@ export function findProblem(bytes: Uint8Array): string | null {
   return null;
 }
 
-/** Where the closing quote stands, or what is wrong. Counts the bytes that the text will have, not those of its escapes. */
+/**
+ * Returns the index of the closing quote, or an error message. The length limit applies to the string's UTF-8 bytes after
+ * unescaping.
+ */
 function endOfString(bytes: Uint8Array, start: number): number | string {
   let length = 0;
   for (let at = start + 1; at < bytes.length; at++) {
@@ -85,7 +91,8 @@ function endOfString(bytes: Uint8Array, start: number): number | string {
     if (bytes[at] !== LETTER_U) continue;
     const unit = hex4(bytes, at + 1);
     if (unit < 0) return 'it has an invalid escape sequence';
-    if (unit >= 0x80) length += unit < 0x800 || (unit & 0xf800) === 0xd800 ? 1 : 2; // half of a pair is half of four bytes
+    // Each half of a surrogate pair counts as two bytes.
+    if (unit >= 0x80) length += unit < 0x800 || (unit & 0xf800) === 0xd800 ? 1 : 2;
     at += 4;
   }
   return 'a string is not terminated';
@@ -106,7 +113,7 @@ function hex4(bytes: Uint8Array, at: number): number {
 function keyProblem(literal: Uint8Array, keys: Set<string>): string | null {
   let key: unknown;
   try {
-    key = JSON.parse(fromUtf8(literal)); // also takes back escapes: "\u0061" is the key "a"
+    key = JSON.parse(fromUtf8(literal)); // unescapes the key, so that "\u0061" and "a" are duplicates
   } catch {
     return 'a key is not a valid string';
   }

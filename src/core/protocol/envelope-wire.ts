@@ -1,20 +1,37 @@
 /**
- * An envelope as bytes: integers at fixed places, then what is there only when it says something, then the numbers of the payload in the
- * form of its contract (wire.ts), then all names and all strings of the payload as one text. What decides whether a message is looked at any
- * further (contract, time, ttl, priority) is read without touching a string; the payload is read last, or never.
+ * The binary encoding of an envelope. The fields that decide whether a message is processed at all (contract, time, TTL and
+ * priority) are at fixed offsets, so they can be read without decoding a string. The payload, whose encoding `wire.ts` defines,
+ * is decoded only on demand. *Names* are the envelope's own string fields.
  *
- * big endian, 49 bytes:
- *   0 u32 length of the message, these bytes included · 4 u16 contract number; 0: not agreed, named in the text, payload generic
- *   6 u8 bits 0-1 priority, 2-3 routing; there is 4 a cause, 5 coordination, 6 an idempotency key that is not the id, 7 a place
- *   7 u8 there is 0 a correlation that is not the id, 1 a sequence, 2 a halt epoch, 3 what it depends on, 4 a key id, 5 a session,
- *     6 a traceparent, 7 approvals or required capabilities
- *   8 u16 bytes of the names · 10 u32 bytes of the payload's numbers · 14 u48 time · 20 u48 ttl
- *   26 u16 each: code units of source, subject, audience · 32 u8 of the source with which the audience begins · 33 id (16 B)
- * then, each if it is there: correlation, cause (16 B each) · sequence, halt epoch, depends on (u48 each) · u16 each: idempotency key,
- *   key id, session, traceparent · u8 approvals, u8 required capabilities, u16 for each approval · u48 target arrival, window, payload
- *   weight, lead, expected processing, u16 confidence, u8 verb, u8 expectation, u16 for each required capability · u48 epoch and
- *   u16 host of the place · with contract 0: u16 type, u16 schema hash
- * then: numbers of the payload · names, in that order · text of the payload, up to the end
+ * A message starts with a 49-byte big-endian header:
+ *
+ *   offset  type  field
+ *   0       u32   total length, including this header
+ *   4       u16   contract number; 0 if not negotiated, in which case the type is sent by name and the payload is generic
+ *   6       u8    bits 0-1 priority, 2-3 routing; presence bits: 4 causation, 5 coordination, 6 idempotency key, 7 place
+ *   7       u8    presence bits: 0 correlation, 1 sequence, 2 halt epoch, 3 dependsOn, 4 key id, 5 session, 6 traceparent,
+ *                 7 lists (approvals or required capabilities)
+ *   8       u16   byte length of the names
+ *   10      u32   byte length of the payload's numeric section
+ *   14      u48   time
+ *   20      u48   TTL
+ *   26      u16   three lengths in UTF-16 code units: source, subject, and the audience after its shared prefix
+ *   32      u8    length of the prefix that the audience shares with the source
+ *   33      16 B  id
+ *
+ * The optional fields that are present follow in this order. The correlation and the idempotency key are omitted if they equal
+ * the id.
+ *
+ *   16 B each     correlation, causation
+ *   u48 each      sequence, halt epoch, dependsOn
+ *   u16 each      lengths of the idempotency key, key id, session and traceparent
+ *   lists         u8 number of approvals, u8 number of required capabilities, u16 length of each approval
+ *   coordination  u48 each: target arrival, window, payload weight, lead, expected processing;
+ *                 u16 confidence, u8 `verb`, u8 expectation, u16 length of each required capability
+ *   place         u48 epoch, u16 length of the host
+ *   contract 0    u16 lengths of the type and the schema hash
+ *
+ * Then come the payload's numeric section, the names in the same order as their lengths, and the payload's strings.
  */
 import { fromUtf8, hexInto, type Id, type Priority } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -40,10 +57,13 @@ const HAS_KEY_ID = 16;
 const HAS_SESSION = 32;
 const HAS_TRACE = 64;
 const HAS_LISTS = 128;
-/** What a bit of byte 6, and of byte 7, stands for takes so many bytes; those of lists say more. */
+/**
+ * Lookup tables from the value of header byte 6, and of byte 7, to the size of the optional fields that it announces. List
+ * entries are not included.
+ */
 const FLAG_BYTES = sumsOf([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
 const MORE_BYTES = sumsOf([16, 6, 6, 6, 2, 2, 2, 2]);
-/** With all of that, and a name for a contract that was not agreed. */
+/** The header size with every optional field, including the name lengths of a contract that was not negotiated. */
 const HEAD_BYTES_MAX = MESSAGE_BYTES_MIN + FLAG_BYTES[255]! + MORE_BYTES[255]! + 4;
 const SHARED_MAX = 255;
 
@@ -51,14 +71,14 @@ function sumsOf(bytes: readonly number[]): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
 }
 
-// Positions are on the wire: append only.
+// The indexes in these three lists are sent on the wire, so only append to them.
 export const ROUTINGS: readonly Routing[] = ['direct', 'broadcast', 'scatter-gather', 'pipeline'];
 export const VERBS: readonly Verb[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
 export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
 
-// ---- writing ---------------------------------------------------------------------------------------------------------
+// ---- writing ----
 
-/** Appends one message. On a refusal nothing was appended. `invalid`: what the envelope holds cannot be sent. */
+/** Appends one message to the writer. If it cannot be encoded, appends nothing and returns an `invalid` refusal. */
 export function writeEnvelope(to: Writer, envelope: Envelope, table: WireTable): Refusal | null {
   const start = to.at;
   to.text = '';
@@ -68,11 +88,14 @@ export function writeEnvelope(to: Writer, envelope: Envelope, table: WireTable):
   return { reason: 'invalid', detail: `message ${envelope.id} (${envelope.type}) cannot be sent: ${to.explain()}` };
 }
 
-/** Of any size: a run begins with thousands of tasks, which never leave their host. */
+/** A scratch writer without a size limit, because a local message can be large: a run starts with thousands of tasks. */
 const probe = new Writer(Infinity);
 const NOTHING_AGREED = new WireTable([]);
 
-/** Why it is no message, with the place of what is no JSON, too deep, too wide or too long; null: it may be said inside one host. */
+/**
+ * Checks that an envelope is valid for delivery within one host. Returns null if so, and otherwise a refusal that locates the
+ * value which is not JSON or exceeds a limit.
+ */
 export function findUnsayable(envelope: Envelope): Refusal | null {
   probe.reset(0);
   return writeEnvelope(probe, envelope, NOTHING_AGREED);
@@ -154,11 +177,11 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   if (!(entry?.shape ?? ANY_SHAPE).write(envelope.data, to)) return false;
   const { text } = to;
   const numbers = to.at - payloadAt;
-  const written = to.flushText(); // one conversion for names and payload
+  const written = to.flushText(); // one UTF-8 conversion for both the names and the payload
   if (written < 0) return false;
   const names = written === text.length ? units : utf8Length(text.slice(0, units));
   if (names > NAMES_BYTES_MAX) return to.refuse(`its names take ${names} bytes, the limit is ${NAMES_BYTES_MAX}`);
-  // The buffer may have been replaced by a larger one since.
+  // Use `to.bytes` again, because the buffer may have grown while the payload was written.
   putU16(to.bytes, start + 8, names);
   putU32(to.bytes, start + 10, numbers);
   putU32(to.bytes, start, to.at - start);
@@ -169,7 +192,10 @@ let lastSource = '';
 let lastAudience = '';
 let lastShared = 0;
 
-/** Two members of a realm have most of their names in common. ASCII only, so that no character is cut. Many messages go the same way. */
+/**
+ * The length of the common prefix of source and audience, which is long within a realm. Only ASCII counts, so that no character
+ * is split. The last result is cached, because consecutive messages often have the same addresses.
+ */
 function sharedBy(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
   const most = Math.min(source.length, audience.length, SHARED_MAX);
@@ -205,7 +231,7 @@ function putCoordination(to: Writer, coordination: Coordination): boolean {
   );
 }
 
-/** 32 lower-case hexadecimal digits as 16 bytes. */
+/** Writes an id of 32 lower-case hexadecimal digits as 16 bytes. */
 function putId(to: Writer, at: number, id: string): boolean {
   if (id.length === 32 && hexInto(id, to.bytes, at)) return true;
   return to.refuse(`"${id.slice(0, 40)}" is not an id of 32 hexadecimal digits`);
@@ -228,7 +254,7 @@ function putWhole(to: Writer, at: number, value: number): boolean {
   return true;
 }
 
-/** The length of a name that may be sent. */
+/** Validates a name and writes its length. */
 function putLength(to: Writer, at: number, name: string): boolean {
   putU16(to.bytes, at, name.length);
   if (name === '') return true;
@@ -254,7 +280,7 @@ function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-// ---- reading ---------------------------------------------------------------------------------------------------------
+// ---- reading ----
 
 export function u16(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 8) | bytes[at + 1]!;
@@ -268,13 +294,16 @@ export function u48(bytes: Uint8Array, at: number): number {
   return u16(bytes, at) * 0x1_0000_0000 + u32(bytes, at + 2);
 }
 
-/** One message inside a larger buffer, of which only the numbers at fixed places are read until more is asked for. */
+/** A lazily decoded view of one message in a larger buffer. */
 export class WireMessage {
   readonly #bytes: Uint8Array;
   readonly #start: number;
   readonly #table: WireTable;
 
-  /** `start` is where `length` bytes (at least `MESSAGE_BYTES_MIN`) begin; the caller has checked that they are there. */
+  /**
+   * The message begins at `start`. The caller must have checked that its declared length is at least `MESSAGE_BYTES_MIN` and fits
+   * in `bytes`.
+   */
   constructor(bytes: Uint8Array, start: number, table: WireTable) {
     this.#bytes = bytes;
     this.#start = start;
@@ -285,7 +314,7 @@ export class WireMessage {
     return u32(this.#bytes, this.#start);
   }
 
-  /** As they were sent: for dead letters and the ledger. Not a copy. */
+  /** A view of the raw bytes, for dead letters and the ledger. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(this.#start, this.#start + this.length);
   }
@@ -302,18 +331,18 @@ export class WireMessage {
     return (this.#bytes[this.#start + 6]! & 3) as Priority;
   }
 
-  /** The agreed contract, or null: then the envelope names one that this session does not know. */
+  /** The negotiated contract, or null if the envelope names one that this session does not know. */
   get contract(): Contract | null {
     return this.#table.at(u16(this.#bytes, this.#start + 4))?.contract ?? null;
   }
 
-  /** Everything but the payload: `data` is undefined. */
+  /** Decodes everything except the payload, leaving `data` undefined. */
   head(): Result<Envelope> {
     const envelope = readHead(this.#bytes, this.#start, this.#table);
     return typeof envelope === 'string' ? corrupt(envelope) : { ok: true, value: envelope };
   }
 
-  /** The payload alone, for whoever has read the head and goes on. */
+  /** Decodes only the payload. Call it after `head` has succeeded. */
   data(): Result<unknown> {
     const start = this.#start;
     const number = u16(this.#bytes, start + 4);
@@ -334,7 +363,7 @@ export class WireMessage {
     if (!head.ok) return head;
     const data = this.data();
     if (!data.ok) return data;
-    (head.value as { data: unknown }).data = data.value; // nobody else has seen it yet
+    (head.value as { data: unknown }).data = data.value; // safe to mutate: it was just created
     return head;
   }
 }
@@ -343,7 +372,7 @@ function corrupt(problem: string): { readonly ok: false; readonly refusal: Refus
   return { ok: false, refusal: { reason: 'corrupt', detail: `a message cannot be read: ${problem}` } };
 }
 
-/** Where the numbers of the payload begin; NaN where a list would be after the last byte. */
+/** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
 function numbersAt(bytes: Uint8Array, start: number): number {
   const [flags, more] = [bytes[start + 6]!, bytes[start + 7]!];
   const end = start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_BYTES[more]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
@@ -352,13 +381,13 @@ function numbersAt(bytes: Uint8Array, start: number): number {
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);
 }
 
-/** Of the two lists, how long they are. */
+/** The offset of the two list counts. */
 function listsAt(start: number, flags: number, more: number): number {
   return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_BYTES[more & ~HAS_LISTS]!;
 }
 
 const IDS_BYTES = 96;
-/** Three ids as digits and all names: one conversion gives every string of a head. */
+/** Space for three ids in hexadecimal and all names, so that one UTF-8 decode yields every string of a header. */
 const scratch: Uint8Array = new Uint8Array(IDS_BYTES + NAMES_BYTES_MAX);
 const HEX_DIGITS: Uint8Array = new Uint8Array(512);
 for (let i = 0; i < 256; i++) {
@@ -366,7 +395,7 @@ for (let i = 0; i < 256; i++) {
   HEX_DIGITS[2 * i + 1] = '0123456789abcdef'.charCodeAt(i & 15);
 }
 
-/** The envelope without its payload, or why it cannot be read. */
+/** Decodes the envelope without its payload, or returns an error message. */
 function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope | string {
   const number = u16(bytes, start + 4);
   const flags = bytes[start + 6]!;
@@ -480,10 +509,10 @@ function readCoordination(bytes: Uint8Array, at: number, requires: number, from:
   };
 }
 
-/** Cuts the names out of their text one after the other. */
+/** Slices consecutive names out of their concatenated text. */
 class Names {
   readonly #text: string;
-  /** Only then can a name begin or end inside a character. */
+  /** True if the text has non-ASCII characters. Only then can a name end inside a surrogate pair. */
   readonly #wide: boolean;
   #at: number;
   #broken = false;
@@ -502,7 +531,7 @@ class Names {
     return name;
   }
 
-  /** Every character was taken, none twice. */
+  /** True if the names were valid and used up exactly the whole text. */
   get isDone(): boolean {
     return !this.#broken && this.#at === this.#text.length;
   }

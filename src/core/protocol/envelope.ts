@@ -1,16 +1,21 @@
 /**
- * The message as hosts and rooms see it: a CloudEvent 1.0.2 with the attributes a fleet needs.
- * Frozen and decoded; bytes, signatures and frames belong to the codec.
+ * The envelope, the decoded and immutable form in which hosts and actors see a message. It is a CloudEvent 1.0.2 with Skein's
+ * extension attributes. `envelope-wire.ts` and `frame.ts` encode it.
  */
 import { getField, type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import { foreignOf } from './foreign-event.ts';
 
 export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
+/** The kind of step that a coordinated mesh message asks for. */
 export type Verb = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
+/** An agent's state in a coordinated mesh operation. */
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
-/** What a coordinated arrival adds to a message. All times in milliseconds of host time. */
+/**
+ * The extra attributes of a mesh message that many agents must act on at one target time. `lead` is how long before that time it
+ * is sent. Times are in ms of host time.
+ */
 export interface Coordination {
   readonly targetArrival: Millis;
   readonly window: Millis;
@@ -19,12 +24,12 @@ export interface Coordination {
   readonly verb: Verb;
   readonly lead: Millis;
   readonly expectedProcessing: Millis;
-  /** 0..1000: integers only, because envelopes are signed. */
+  /** In thousandths, because a signed envelope may contain only integers. */
   readonly confidence: number;
   readonly expectation: Trinary;
 }
 
-/** Where an agent is, since which of its moves. Who has moved answers `moved` to an older one. */
+/** The host of an agent, and the directory epoch of that placement. A host answers `moved` if the placement is outdated. */
 export interface Place {
   /** `host:<realm>/<host>` */
   readonly host: string;
@@ -71,11 +76,14 @@ export interface Envelope<T = unknown> {
   readonly dependsOn: number;
 }
 
-/** What every message has to say; the rest of an envelope has a meaning when it is left out. */
+/** The fields for `makeEnvelope`. Those that are optional have defaults. */
 export type Spoken<T> = Pick<Envelope<T>, 'id' | 'source' | 'time' | 'subject' | 'audience'> & Partial<Envelope<T>>;
 
-/** A message under a contract: direct, of priority 1, as long-lived as the contract allows, a deed of its own. Field by field, so that
- *  all messages have one shape for the engine, and the one that a host gives its own. */
+/**
+ * Builds an envelope. By default it is routed directly, has priority 1 and the contract's longest TTL, and uses its id as
+ * idempotency key. Fields are assigned in a fixed order so that all envelopes, including those that the host builds, share one
+ * hidden class in V8.
+ */
 export function makeEnvelope<T>(contract: Contract<T>, data: T, spoken: Spoken<T>): Envelope<T> {
   const { id } = spoken;
   return {
@@ -108,9 +116,9 @@ export function makeEnvelope<T>(contract: Contract<T>, data: T, spoken: Spoken<T
 export const DEED_CHARS_MAX = 1024;
 
 /**
- * The name of one deed, as JSON: what is asked for, by whom, of whom, and the sender's own word for it. That is its idempotency key
- * or, where it gave none, the field that the contract names. A piece in a pipeline is passed on by any member of a pool: there the
- * piece stands for who asks. At most 1,024 characters; a longer one is its hash.
+ * The key by which a message is deduplicated: a JSON array of its type, sender, audience and idempotency key. If the sender gave
+ * no key, the payload field that the contract names is used. In a pipeline any member of a pool may forward an item, so the
+ * correlation id replaces the sender. A key of more than 1,024 characters is replaced by its hash.
  */
 export function deedOf({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
@@ -121,12 +129,15 @@ export function deedOf({ idempotency }: Pick<Contract, 'idempotency'>, envelope:
   return deed.length <= DEED_CHARS_MAX ? deed : `["${sha256Hex(deed)}"]`;
 }
 
-/** Whether its sender named the deed; the id of another program's event names the event. */
+/**
+ * Whether the sender set an idempotency key. For a foreign CloudEvent that field only encodes the event's id, so it does not
+ * count.
+ */
 function hasKey(envelope: Envelope): boolean {
   return envelope.idempotencyKey !== envelope.id && foreignOf(envelope) === null;
 }
 
-/** The address that a bus brings it to. */
+/** The address to which the bus delivers the message. */
 export function addressOf({ audience, place }: Pick<Envelope, 'audience' | 'place'>): string {
   return place === null ? audience : place.host;
 }

@@ -1,7 +1,10 @@
 /**
- * Contract evolution: may this schema follow that one? "Yes" rests on a proof, "no" on a document that one compiled checker
- * accepts and the other refuses, and "unsure" refuses: it never guesses. Two readings. `strict`: the sets of documents. `live`:
- * closed at the producer, projected at the consumer, as hosts of two versions talk; from it the version bump is derived.
+ * Checks whether two versions of a contract are compatible, and derives the version bump that the change needs. `yes` is backed
+ * by a proof, and `no` by a counterexample that one compiled validator accepts and the other rejects. Anything else is `unsure`,
+ * which counts as incompatible.
+ *
+ * There are two modes. `strict` compares the sets of valid documents. `live` models running hosts, where the consumer drops the
+ * fields that it does not know, and determines the bump.
  */
 import { sortedJson } from '../kernel/index.ts';
 import { type ContractTerms, meaningOf } from './contract.ts';
@@ -12,7 +15,7 @@ import { FEW, MANY, Samples } from './evolution/samples.ts';
 import { bundle, type Bundle, isSchemaObject } from './json-schema.ts';
 import { type Checker, checking } from './schema.ts';
 
-/** One side of a comparison: a contract, or a schema with the terms that are known of it. */
+/** One side of a comparison: a schema with whichever of the contract's options are known. */
 export interface Edition {
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
@@ -22,20 +25,23 @@ export type Answer =
   | { readonly answer: 'yes' }
   | {
       readonly answer: 'no';
-      /** Where and by which rule, in the words of the checker that refused. */
+      /** The location and the violated rule, as reported by the validator that rejected the counterexample. */
       readonly path: string;
       readonly rule: string;
-      /** A document that the writing side may send and the reading side refuses, verified; null where a term of the contract says so. */
+      /**
+       * A verified document that the producer may send and the consumer rejects. Null if a contract option causes the
+       * incompatibility.
+       */
       readonly counterExample: unknown;
     }
   | { readonly answer: 'unsure'; readonly path: string; readonly rule: string };
 
 export interface Reading {
-  /** What was valid before is valid now: new readers read old documents. */
+  /** Whether new consumers can read every old document. */
   readonly backward: Answer;
-  /** What is valid now was valid before: old readers read new documents. */
+  /** Whether old consumers can read every new document. */
   readonly forward: Answer;
-  /** Both. */
+  /** True if both are `yes`. */
   readonly full: boolean;
 }
 
@@ -44,13 +50,16 @@ export type Bump = 'none' | 'patch' | 'minor' | 'major';
 export interface Evolution {
   readonly strict: Reading;
   readonly live: Reading;
-  /** none: not a letter changed. patch: the same documents. minor: old and new talk to each other. major: a new vN. */
+  /**
+   * `none`: identical. `patch`: the same documents are valid. `minor`: old and new hosts interoperate. `major`: a new vN is
+   * needed.
+   */
   readonly bump: Bump;
-  /** Terms that differ, each with what it asks for. */
+  /** The contract options that differ, each with the bump that it requires. */
   readonly terms: readonly { readonly term: keyof ContractTerms; readonly bump: Bump; readonly why: string }[];
 }
 
-/** One question about two schemas of a few hundred keywords takes some thousand steps. */
+/** The step limit of one proof or search. Two schemas with a few hundred keywords need a few thousand steps. */
 const EFFORT_MAX = 60_000;
 const SHRINK_MAX = 400;
 
@@ -73,12 +82,12 @@ function reading(old: Side, now: Side, as: 'strict' | 'live'): Reading {
   return { backward, forward, full: backward.answer === 'yes' && forward.answer === 'yes' };
 }
 
-/** A schema, compiled when first asked. */
+/** One of the compared schemas, with its compiled validator and projector. */
 class Side {
   readonly schema: unknown;
   readonly of: Bundle;
   readonly projector: Projector;
-  /** Why there is no checker; null = there is one. */
+  /** Why the schema could not be compiled, or null if it was. */
   readonly malformed: string | null;
   readonly #compiled: Checker;
 
@@ -91,7 +100,7 @@ class Side {
     try {
       if (malformed === null) compiled = checking().Compile(schema as object);
     } catch (error) {
-      malformed = (error as Error).message; // a pattern that is none
+      malformed = (error as Error).message; // for example, an invalid regular expression
     }
     this.malformed = malformed;
     this.#compiled = compiled;
@@ -113,7 +122,7 @@ class Side {
   }
 }
 
-/** May a reader that holds `to` read whatever a writer that holds `from` sends? */
+/** Whether a consumer with the schema `to` accepts everything that a producer with the schema `from` may send. */
 function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
   const malformed = from.malformed ?? to.malformed;
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
@@ -125,7 +134,8 @@ function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
     not = prove(part(from.of), part(to.of));
-    // Opened, the reader's schema accepts what projection makes valid: only where nothing but closed objects is in the way.
+    // If projection only drops unknown properties, the consumer accepts exactly what its schema accepts with closed objects
+    // opened.
     if (not !== null && as === 'live' && isProjectable(to.of)) {
       const live = prove(part(from.of), part(opened(to.of)));
       not = live;
@@ -139,7 +149,10 @@ function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
   return { answer: 'no', ...to.explain(counterExample, as), counterExample };
 }
 
-/** The compiled checkers hold lists to `unevaluatedProperties` too: what they refuse by it is no counter-example. */
+/**
+ * Whether the schema has `unevaluatedProperties` without `type: object`. The compiled validators wrongly apply that keyword to
+ * arrays too, so their rejections would not be valid counterexamples.
+ */
 function isMisread(schema: unknown): boolean {
   let found = false;
   JSON.stringify(schema, function look(this: { readonly type?: unknown }, key: string, value: unknown) {
@@ -171,7 +184,7 @@ function search(
   return null;
 }
 
-/** Documents that the schema accepts, at its borders; none where nothing could be found. */
+/** Generates up to `max` valid documents near the schema's boundaries. The result is empty if none was found. */
 export function sampleDocuments(schema: unknown, max: number): readonly unknown[] {
   const side = new Side(schema);
   const part: Part[] = [{ schema: side.of.root, of: side.of }];
@@ -182,7 +195,7 @@ export function sampleDocuments(schema: unknown, max: number): readonly unknown[
     .slice(0, max);
 }
 
-/** Leaves out what the counter-example does not need, property by property and item by item. */
+/** Shrinks a counterexample by removing one property or item at a time. */
 function shrink(document: unknown, refuted: (document: unknown) => boolean): unknown {
   let best = document;
   let tries = 0;
@@ -211,7 +224,7 @@ function shrink(document: unknown, refuted: (document: unknown) => boolean): unk
   }
 }
 
-// ---- terms ----------------------------------------------------------------------------------------------------------
+// ---- contract options ----
 
 type TermChange = Evolution['terms'][number];
 
@@ -229,7 +242,7 @@ const TERM_RULES: { readonly [K in keyof ContractTerms]: readonly [bump: Bump, w
   p95: ['minor', 'only the latency target changes'],
 };
 
-/** Only terms that both sides state are compared. */
+/** Compares the options that both sides specify. */
 function compareTerms(old: Partial<ContractTerms>, now: Partial<ContractTerms>): TermChange[] {
   return (Object.keys(TERM_RULES) as (keyof ContractTerms)[]).flatMap((term) => {
     if (term === 'minor' || old[term] === undefined || now[term] === undefined || old[term] === now[term]) return [];
@@ -246,7 +259,10 @@ function withTerms(live: Reading, terms: readonly TermChange[]): Reading {
   return { backward: or(live.backward), forward: or(live.forward), full: false };
 }
 
-/** Equal for equal schemas; foreign ones may hold fractions, which canonical JSON refuses. */
+/**
+ * A text that is equal for equal schemas. Canonical JSON is not used, because it rejects the fractions that user schemas may
+ * contain.
+ */
 function plainText(schema: unknown): string {
   return sortedJson(schema ?? true);
 }

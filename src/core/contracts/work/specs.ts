@@ -1,4 +1,8 @@
-/** What a run is made of: tasks, agents, checks, probes, services and limits. */
+/**
+ * The specification of a run, in which coding agents work on tasks: its tasks, agents, checks, probes, services and limits. A
+ * *goal* is a module that finds tasks with its probes and evaluates changes with its judge. Costs are in micro-units (millionths
+ * of the currency unit), and durations in ms.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schema.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
@@ -8,36 +12,39 @@ import { Routing } from './routing.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
 const Directory = Type.String({ minLength: 1, maxLength: 1024 });
-/** What a halt may name: `venue/x`, `client/acme`. */
+/** Additional scopes by which a halt can stop it, such as `venue/x` or `client/acme`. */
 const Scopes = Type.Array(Type.String({ pattern: '^[a-z]+/[!-~]{1,200}$' }), { maxItems: 14 });
 
 const Allow = Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 });
 
-/** One piece of work that a person gave or a check asks for. */
+/** One piece of work, written by a person or found by a goal. */
 export const TaskSpec = Type.Object(
   {
     id: Name,
     title: Type.String({ minLength: 1, maxLength: 500 }),
     text: Text,
     needs: Type.Array(Name, { maxItems: 256 }),
-    /** Globs of the paths it may change; empty = any path. */
+    /** Globs of the paths that it may change. Empty allows any path. */
     claims: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { maxItems: 256 }),
     /** Extra checks (shell lines) that only this task must pass. */
     checks: Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 32 }),
-    /** Name of the agent that does it; null = the run's routing chooses. */
+    /** The name of the agent that must do it, or null to let the run's routing choose. */
     agent: Type.Union([Name, Type.Null()]),
     estimate: Count,
-    /** True when a person asked for it: the exit code answers for these. */
+    /** True if a person requested it. Such tasks determine the run's exit code. */
     given: Type.Boolean(),
-    /** The goal that found it: `types`; null = a person wrote it. */
+    /** The goal that found it, such as `types`, or null if a person wrote it. */
     goal: Type.Union([Name, Type.Null()]),
-    /** Agents that all try it from the same base, the best candidate first into the queue. Empty = `agent`, or the run's agents in turn. */
+    /**
+     * Agents that each try it from the same base. The best candidate is queued first. If empty, `agent` or the run's routing
+     * applies.
+     */
     rivals: Type.Array(Name, { maxItems: 16 }),
-    /** Program that reports what a candidate closes and why it must be refused; empty = none. */
+    /** The command line of a program that reports what a change fixes and why it must be rejected. Empty for none. */
     judge: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
-    /** Check that must be better after it than before: fewer failing tests or findings. Null = none in particular. */
+    /** A check that must have fewer failing tests or findings after the change, or null. */
     mends: Type.Union([Name, Type.Null()]),
-    /** JSON text for the agents and the judge of its goal; '' = none. */
+    /** JSON text for the agents and the judge of its goal, or '' for none. */
     input: Type.String({ maxLength: 16_384 }),
     /** Kinds of change that land without review for this task, in addition to those of the run. */
     allow: Type.Optional(Allow),
@@ -45,16 +52,19 @@ export const TaskSpec = Type.Object(
     capabilities: Type.Optional(Type.Array(Capability, { maxItems: CAPABILITIES_MAX })),
     /** It is on the critical path of the run's plan. */
     critical: Type.Optional(Type.Boolean()),
-    /** Where its agent starts, relative to the top of the repository; missing = the top. `claims` and `checks` stay relative to the top. */
+    /**
+     * The agent's working directory, relative to the repository root, which is the default. `claims` and `checks` stay relative
+     * to the root.
+     */
     directory: Type.Optional(Directory),
-    /** The subdirectory in which the user gave a task that has no `directory`. The agent is only told of it. */
+    /** For a task without `directory`, the subdirectory in which the user submitted it. This is only a hint to the agent. */
     startedIn: Type.Optional(Directory),
   },
   closed,
 );
 export type TaskSpec = Static<typeof TaskSpec>;
 
-/** What a task has that no goal found. */
+/** The values of the goal-related fields for a task that no goal found. */
 export const WITHOUT_GOAL: Pick<TaskSpec, 'goal' | 'rivals' | 'judge' | 'mends' | 'input'> = {
   goal: null,
   rivals: [],
@@ -67,14 +77,14 @@ const allowance = {
   /** Cost in micro-units, as reported or declared. */
   cost: Type.Optional(Count),
   tokens: Type.Optional(Count),
-  /** Resident bytes at one time. */
+  /** Peak resident memory, in bytes. */
   memory: Type.Optional(Count),
-  /** Processes at one time. */
+  /** Concurrent processes. */
   processes: Type.Optional(Count),
-  /** Open files at one time. */
+  /** Concurrently open files. */
   files: Type.Optional(Count),
 };
-/** What may be used at most; what is not named has no bound of its own. */
+/** Resource limits. An omitted resource is not limited here. */
 export const Allowance = Type.Object(allowance, closed);
 export type Allowance = Static<typeof Allowance>;
 
@@ -84,7 +94,10 @@ const ModelPrice = Type.Object(
   closed,
 );
 
-/** A row of the preset file with the user's choices filled in. `{task}` `{files}` `{failure}` `{workspace}` are replaced as single arguments. */
+/**
+ * An agent preset with the user's choices filled in. In `argv`, each of `{task}`, `{files}`, `{failure}` and `{workspace}` is
+ * substituted as a single argument.
+ */
 export const AgentSpec = Type.Object(
   {
     name: Name,
@@ -96,9 +109,9 @@ export const AgentSpec = Type.Object(
       Type.Literal('acp'),
     ]),
     argv: Type.Array(Type.String({ maxLength: 32_768 }), { minItems: 1, maxItems: 256 }),
-    /** Arguments added when a session is resumed; `{session}` is replaced. Empty = no sessions. */
+    /** Arguments that are added to resume a session, with `{session}` substituted. Empty if the agent has no sessions. */
     resume: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
-    /** How usage and session are read from its output. */
+    /** The output format from which its usage and session id are parsed. */
     usage: Type.Union([
       Type.Literal('none'),
       Type.Literal('claude-stream-json'),
@@ -112,25 +125,25 @@ export const AgentSpec = Type.Object(
       Type.Literal('qwen-stream-json'),
       Type.Literal('pi-jsonl'),
     ]),
-    /** Names of variables, otherwise withheld, that this agent needs. */
+    /** Environment variables that are normally withheld but that this agent needs. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
     timeout: Count,
-    /** Declared price of one attempt in micro-units, used where usage is not reported; null = unknown. 0 = costs nothing. */
+    /** The declared price of one attempt in micro-units, used if the agent reports no usage. Null means unknown, and 0 free. */
     attemptPrice: Type.Union([Count, Type.Null()]),
     network: Type.Boolean(),
-    /** The goal whose tasks it does, as a rival that its tasks name; null = any task. */
+    /** Restricts the agent to the tasks of this goal that name it as a rival. Null allows any task. */
     only: Type.Union([Name, Type.Null()]),
-    /** A halt of one of them stops it, besides one of `agent/<name>`. */
+    /** Halt scopes that stop this agent, in addition to `agent/<name>`. */
     scopes: Type.Optional(Scopes),
     /** Folders that stay writable in the full sandbox, besides those of its preset: absolute, or starting with `~/`. */
     state: Type.Optional(Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 })),
     /** The user's prices, which replace the built-in list prices in estimates. */
     prices: Type.Optional(Type.Array(ModelPrice, { maxItems: 256 })),
-    /** Missing = it declares no capabilities. */
+    /** Its declared capabilities. Default: none. */
     card: Type.Optional(AgentCard),
     /** Hash of its command or model as the user gave it. A reputation belongs to a name and a definition. */
     definition: Type.Optional(Type.String({ pattern: '^[0-9a-f]{16}$' })),
-    /** From other runs, as of the start of this session; missing = `NEW_STANDING`. */
+    /** Its reputation from other runs, as of the start of this session. Default: `NEW_STANDING`. */
     standing: Type.Optional(AgentStanding),
   },
   closed,
@@ -139,24 +152,27 @@ export type AgentSpec = Static<typeof AgentSpec>;
 
 export const CheckSpec = Type.Object(
   {
-    /** Shown to people and used as key: `npm run lint`. */
+    /** The display name and key, such as `npm run lint`. */
     name: Name,
     /** One shell line, run by `sh -c` at `directory`. */
     command: Type.String({ minLength: 1, maxLength: 4096 }),
-    /** Relative to the top of the repository; '' = top. */
+    /** Relative to the repository root, for which it is ''. */
     directory: Type.String({ maxLength: 1024 }),
-    /** tests: has a set of named tests or at least a count; findings: prints diagnostics; build: only an exit code. */
+    /** `tests` reports named tests or at least a count. `findings` prints diagnostics. `build` has only an exit code. */
     kind: Type.Union([Type.Literal('tests'), Type.Literal('findings'), Type.Literal('build')]),
     timeout: Count,
-    /** Where it was found: `package.json scripts.lint`, `skein.yaml checks`. */
+    /** Where it was found, such as `package.json scripts.lint` or `skein.yaml checks`. */
     source: Type.String({ maxLength: 1024 }),
-    /** Detected beyond the usual scripts. Where it cannot judge on this machine it is set aside, and does not stop the run. */
+    /**
+     * Set for a check that was detected beyond the usual scripts. If it is unusable on this machine, it is skipped and the run
+     * continues.
+     */
     optional: Type.Optional(Type.Boolean()),
     /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
     junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
-    /** Glob of the SARIF reports that the check writes, relative to `directory`; `stdout` = it prints one. */
+    /** Glob of the SARIF reports that the check writes, relative to `directory`, or `stdout` if it prints one. */
     sarif: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
-    /** The lowest SARIF level that counts; missing = `warning`. */
+    /** The lowest SARIF level that counts. Default: `warning`. */
     sarifLevel: Type.Optional(Type.Union([Type.Literal('note'), Type.Literal('warning'), Type.Literal('error')])),
   },
   closed,
@@ -166,30 +182,36 @@ export type CheckSpec = Static<typeof CheckSpec>;
 /** A program that inspects the base tree and reports findings and tasks: NDJSON lines of `ProbeLine` on stdout. */
 export const ProbeSpec = Type.Object(
   {
-    /** Unique in the run: `types`, `lint`. */
+    /** Unique in the run, such as `types` or `lint`. */
     name: Name,
     goal: Name,
-    /** What it looks for, in words: `lines that no test would notice`. */
+    /** A description of what it looks for, such as `lines that no test would notice`. */
     says: Type.String({ minLength: 1, maxLength: 200 }),
     argv: Type.Array(Type.String({ maxLength: 4096 }), { minItems: 1, maxItems: 64 }),
-    /** What the person added to the goal: a rule file. */
+    /** The argument that the user gave the goal, such as a rule file. */
     argument: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
     timeout: Count,
-    /** first: after the baseline, beside the work. last: when no task is moving any more. */
+    /** `first` runs after the baseline, alongside the tasks. `last` runs once no task is in progress. */
     when: Type.Union([Type.Literal('first'), Type.Literal('last')]),
-    /** It changes or runs what only a full sandbox may: elsewhere it is passed over, and that is said. */
+    /** True if it is only safe in a full sandbox. Otherwise it is skipped with a notice. */
     sandboxed: Type.Boolean(),
-    /** Its answer depends on the tree, the checks and the installed packages alone, and it leaves nothing for others: it is given again. */
+    /**
+     * True if its result may be cached: it depends only on the tree, the checks and the installed packages, and the probe leaves
+     * no files for others.
+     */
     keeps: Type.Boolean(),
   },
   closed,
 );
 export type ProbeSpec = Static<typeof ProbeSpec>;
 
-/** A long-living program of the run: a warm compiler. Its socket's path is in `SKEIN_SERVICE_<NAME>` of probes, agents, judges and checks. */
+/**
+ * A long-running helper program, such as a compiler server. Probes, agents, judges and checks find its socket path in
+ * `SKEIN_SERVICE_<NAME>`.
+ */
 export const ServiceSpec = Type.Object(
   {
-    /** Lower case letters: `types`. */
+    /** Lower-case letters, such as `types`. */
     name: Type.String({ pattern: '^[a-z]{1,32}$' }),
     argv: Type.Array(Type.String({ maxLength: 4096 }), { minItems: 1, maxItems: 64 }),
   },
@@ -201,7 +223,7 @@ const AgentAllowance = Type.Object(
   {
     name: Name,
     atOnce: Type.Optional(Type.Integer({ minimum: 1, maximum: 1024 })),
-    /** From the start of a session, ms. */
+    /** In ms from the start of a session. */
     wallTime: Type.Optional(Count),
     ...allowance,
   },
@@ -212,22 +234,25 @@ export type AgentAllowance = Static<typeof AgentAllowance>;
 export const Limits = Type.Object(
   {
     agentsMax: Type.Integer({ minimum: 1, maximum: 1024 }),
-    /** `agentsMax` is the default, and concurrent runs on this machine share it. */
+    /** True if `agentsMax` is the default value, in which case concurrent runs on this machine share it. */
     agentsShared: Type.Optional(Type.Boolean()),
     /** Additional agents on other machines, in this session. */
     agentsElsewhere: Type.Optional(Type.Integer({ minimum: 0, maximum: 10_240 })),
     checksMax: Type.Integer({ minimum: 1, maximum: 1024 }),
-    /** Agent runs per task that may fail before the task is given up. */
+    /** How many attempts at a task may fail before it is abandoned. */
     attemptsMax: Type.Integer({ minimum: 1, maximum: 100 }),
-    /** Time limit of one session, ms; `NO_TIME_LIMIT_MS` = none. */
+    /** The time limit of one session in ms, or `NO_TIME_LIMIT_MS`. */
     wallTime: Count,
-    /** Budget of the whole run in micro-units; null = none. */
+    /** The budget of the whole run in micro-units, or null for none. */
     costMax: Type.Union([Count, Type.Null()]),
-    /** For each attempt of an agent. */
+    /** Limits for each attempt. */
     each: Type.Optional(Allowance),
-    /** For everything that the run starts, together. Its `cost` counts what is known; `costMax` also refuses what is unknown. */
+    /**
+     * Limits for everything that the run starts, combined. Its `cost` counts only known costs, whereas `costMax` also refuses
+     * work of unknown cost.
+     */
     all: Type.Optional(Allowance),
-    /** For all attempts of the agent of this name together. */
+    /** Limits for all attempts of each named agent, combined. */
     agents: Type.Optional(Type.Array(AgentAllowance, { maxItems: 64 })),
   },
   closed,
@@ -267,9 +292,9 @@ export type Regenerate = Static<typeof Regenerate>;
 
 export const RunSpec = Type.Object(
   {
-    /** Number of the run in its repository, as text: `12`; its branch is `skein/12`. */
+    /** The run's number in its repository as a string, such as `12`. Its branch is then `skein/12`. */
     run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }),
-    /** Absolute path of the top of the user's repository. */
+    /** The absolute path of the user's repository root. */
     repository: Type.String({ minLength: 1, maxLength: 4096 }),
     base: Sha,
     baseTree: Sha,
@@ -277,20 +302,20 @@ export const RunSpec = Type.Object(
     tasks: Type.Array(TaskSpec, { maxItems: 10_000 }),
     agents: Type.Array(AgentSpec, { maxItems: 64 }),
     checks: Type.Array(CheckSpec, { maxItems: 256 }),
-    /** In order of what pays first. */
+    /** Ordered by expected benefit, highest first. */
     probes: Type.Array(ProbeSpec, { maxItems: 32 }),
     services: Type.Array(ServiceSpec, { maxItems: 8 }),
     /** Shell line that prepares a fresh clone (dependencies), or null. */
     setup: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
     limits: Limits,
     sandbox: Type.Union([Type.Literal('full'), Type.Literal('network only'), Type.Literal('none')]),
-    /** Names of variables, otherwise withheld, that every agent and check gets. */
+    /** Environment variables that are normally withheld but that every agent and check gets. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
-    /** In force when it starts; missing = none was ever activated. */
+    /** The policy in force when the run starts. Absent if none was ever activated. */
     policy: Type.Optional(Policy),
     /** SHA-256 of the canonical plan, printed by `skein plan`. */
     planHash: Type.String({ pattern: '^[0-9a-f]{64}$' }),
-    /** A halt of one of them stops all of it, besides one of `run/<run>`. */
+    /** Halt scopes that stop the whole run, in addition to `run/<run>`. */
     scopes: Type.Optional(Scopes),
     /** Kinds of change that land without review, for every task. */
     allow: Type.Optional(Allow),
@@ -299,18 +324,18 @@ export const RunSpec = Type.Object(
     /** An agent's changes are held for review until this many of them have landed, in any run. */
     quarantine: Type.Optional(Count),
     regenerate: Type.Optional(Regenerate),
-    /** Compares each diff with its task. It can hold a change for review and nothing else. */
+    /** An agent that compares each diff with its task. All that it can do is hold a change for review. */
     reviewer: Type.Optional(AgentSpec),
-    /** Missing = the agents take turns, and no reasons are recorded. */
+    /** If absent, the agents take turns and no reasons are recorded. */
     routing: Type.Optional(Routing),
     access: Type.Optional(Access),
-    /** The branch that was checked out when the run started, without `refs/heads/`; missing = a detached HEAD. */
+    /** The branch that was checked out when the run started, without `refs/heads/`. Absent for a detached HEAD. */
     baseBranch: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
-    /** The working directory of the given tasks that name none, and of those that are added later. */
+    /** The working directory of user-written tasks that name none, and of tasks that are added later. */
     directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
-    /** An agent's question is treated as a failed attempt, and the task does not wait for an answer. */
+    /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */
     questions: Type.Optional(Type.Literal(false)),
   },
   closed,

@@ -7,13 +7,16 @@ export type TestState = 'pass' | 'fail' | 'skip';
 /** The result of one check on one tree. Stored as a blob; records and messages carry the summary. */
 export interface CheckVerdict {
   readonly check: string;
-  /** unavailable: it could not run at all (missing tool, missing file); `cause` says why. */
+  /**
+   * `green` means passed and `red` failed. `unavailable` means that it could not run, for example because a tool is missing; see
+   * `cause`.
+   */
   readonly status: 'green' | 'red' | 'timed-out' | 'unavailable';
   readonly cause: string;
   readonly exitCode: number | null;
   /** Named tests with their state, or null when the runner's output names none. */
   readonly tests: Readonly<Record<string, TestState>> | null;
-  /** What the runner's own summary counts, or null when it has none: a test that vanishes is seen even where tests have no names. */
+  /** The totals from the runner's summary, or null if it has none. They reveal a vanished test even if tests have no names. */
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
   /** Diagnostics normalised to `path: message`, without line numbers, sorted, repeated as often as they occur. */
   readonly findings: readonly string[];
@@ -21,20 +24,20 @@ export interface CheckVerdict {
   readonly sarif?: { readonly results: readonly ScannerResult[]; readonly suppressed: readonly ScannerResult[] };
   readonly durationMs: number;
   readonly cached: boolean;
-  /** Last 4 KiB of output, for people. */
+  /** The last 4 KiB of output, for display. */
   readonly tail: string;
   readonly output: BlobRef | null;
 }
 
 /** One SARIF result. */
 export interface ScannerResult {
-  /** Relative to the repository; '' = it has no location. */
+  /** Relative to the repository, or '' if the result has no location. */
   readonly path: string;
-  /** From 1; 0 = unknown. */
+  /** From 1, or 0 if unknown. */
   readonly line: number;
   /** Level, rule and message, without line numbers. */
   readonly text: string;
-  /** Hash of the source line, by which the result is recognised when the line moves; '' = unknown. */
+  /** A hash of the source line, which identifies the result when the line moves. '' if unknown. */
   readonly code: string;
 }
 
@@ -50,7 +53,7 @@ export interface VerdictSummary {
   readonly cached: boolean;
 }
 
-/** Why a change may not land. `rule` is for machines, `detail` names file, test or finding. */
+/** Why a change may not land. `rule` is a machine-readable code, and `detail` names the file, test or finding. */
 export interface Violation {
   readonly rule:
     | 'green-turned-red'

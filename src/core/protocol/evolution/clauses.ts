@@ -1,12 +1,13 @@
 /**
- * A schema as alternatives of one JSON type each: values, numbers, strings, arrays, objects with their bounds. References and
- * `allOf` are flattened, `anyOf`, `oneOf`, `if` and dependencies become alternatives. A clause may describe more
- * than its schema, never less; what it cannot express stays in `origin`. Source: the normal form of Habib et al. 2021, kept lazy.
+ * Normalizes a JSON Schema for the compatibility checker into a union of *clauses*. A clause is a single value, or one JSON type
+ * with its bounds. References and `allOf` are flattened, while `anyOf`, `oneOf`, `if` and dependencies become alternatives. A
+ * clause may accept more than its schema, but never less, and `origin` keeps the constraints that it cannot express. This is a
+ * lazy form of the normal form of Habib et al., 2021.
  */
 import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../json-schema.ts';
 import { checking } from '../schema.ts';
 
-/** A schema and the document that its references mean. A list of parts is their conjunction. */
+/** A schema with the bundle in which its references are resolved. A list of parts means their conjunction. */
 export interface Part {
   readonly schema: JsonSchema;
   readonly of: Bundle;
@@ -50,15 +51,15 @@ export interface ObjectClause {
   readonly layers: readonly Part[];
 }
 
-/** The question is too large, or asks for what is not modelled; caught where the question was asked. */
+/** Thrown if a comparison is too large or uses an unsupported feature. The checker catches it and answers `unsure`. */
 export class Undecided extends Error {}
 
-/** Alternatives of one schema; beyond it the answer is "unsure". */
+/** The most clauses for one schema. Beyond that, the answer is `unsure`. */
 const CLAUSES_MAX = 256;
-/** References one after the other without a step into the document: more is a circle. */
+/** The most references to follow without descending into the document. A longer chain is treated as a cycle. */
 const REFS_MAX = 64;
 
-/** Steps of one question: about a second. Shared by everything that answers it. */
+/** The step budget of one comparison (about a second), shared by all the code that works on it. */
 export class Effort {
   #left: number;
 
@@ -72,7 +73,7 @@ export class Effort {
   }
 }
 
-/** Keywords that speak of the same value and are taken apart; the rest is the base. */
+/** Keywords that combine schemas for the same value, and that are expanded here. A schema's other keywords are its *base*. */
 export const COMBINATORS: readonly string[] = [
   'allOf',
   'anyOf',
@@ -103,13 +104,16 @@ export function deref(part: Part): Part {
 
 export const negation = (part: Part): Part => ({ schema: { not: part.schema }, of: part.of });
 
-/** The schema without what is taken apart, and without `less`; `true` when nothing is left. */
+/** The schema without its combinators and the keywords in `less`, or `true` if nothing remains. */
 export function baseOf(schema: SchemaObject, less: readonly string[] = []): JsonSchema {
   const entries = Object.entries(schema).filter(([keyword]) => !COMBINATORS.includes(keyword) && !less.includes(keyword));
   return entries.length === 0 ? true : Object.fromEntries(entries);
 }
 
-/** Dependencies as the alternatives that they are: the property is absent, or it is present with what it brings along. */
+/**
+ * Returns the schema's choices, each as a list of alternatives that are conjunctions of parts. A dependency is a choice too:
+ * either the property is absent, or it is present along with what it requires.
+ */
 export function alternativesOf({ schema, of }: Part): Part[][][] {
   if (typeof schema === 'boolean') return [];
   const part = (each: unknown): Part => ({ schema: each as JsonSchema, of });
@@ -156,7 +160,7 @@ export function clausesOf(parts: readonly Part[], effort: Effort): Clause[] {
       if (Array.isArray(schema.allOf)) queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
       if (schema.not !== undefined) base.push({ schema: { not: schema.not }, of });
       open.push(...alternativesOf(part));
-      // These look at their neighbours, which are taken apart here: without them the clause describes more, never less.
+      // `unevaluated*` depends on the sibling keywords that are expanded here. Dropping it only makes the clause accept more.
       const rest = baseOf(schema, ['unevaluatedProperties', 'unevaluatedItems']);
       if (rest !== true) base.push({ schema: rest, of });
     }
@@ -170,7 +174,7 @@ export function clausesOf(parts: readonly Part[], effort: Effort): Clause[] {
   return out;
 }
 
-/** `base` holds no alternatives: one clause for each type that it leaves, or one for each value. */
+/** Adds the clauses of a conjunction without alternatives: one for each allowed value, or else one for each allowed type. */
 function leaf(base: readonly Part[], out: Clause[]): void {
   let values: readonly unknown[] | null = null;
   let types = new Set(TYPES);
@@ -273,7 +277,7 @@ function objects(base: readonly Part[]): ObjectClause {
   return { kind: 'object', min: Math.max(Math.ceil(atLeast(base, 'minProperties')), required.size), max, required, layers };
 }
 
-// ---- what lies below a clause ---------------------------------------------------------------------------------------
+// ---- items and properties of a clause ----
 
 export function itemAt({ layers }: ArrayClause, index: number): Part[] {
   return layers.flatMap(({ schema, of }) => {
@@ -300,7 +304,10 @@ export function patternsOf({ layers }: ObjectClause): Set<string> {
   return new Set(layers.flatMap(({ schema }) => Object.keys((schema as SchemaObject).patternProperties ?? {})));
 }
 
-/** What a property must satisfy whose name is `name`, or, with `name` null, one that nobody names and that matches exactly `matched`. */
+/**
+ * The constraints on the property `name`. If `name` is null, the constraints on any undeclared property whose name matches
+ * exactly the patterns in `matched`.
+ */
 export function propertyOf({ layers }: ObjectClause, name: string | null, matched: ReadonlySet<string>): Part[] {
   return layers.flatMap(({ schema, of }) => {
     const whole = schema as SchemaObject;

@@ -1,7 +1,8 @@
 /**
- * Is every document of one schema a document of another one? Answers "yes" only where each step is a rule that holds for all
- * documents; everything else is "not shown", with the first place where no rule applied. A "no" is not its business: that takes
- * a document (`samples`). Recursive schemas by induction over the depth of the document.
+ * Tries to prove that every document of one JSON Schema (`inner`) is valid under another (`outer`). The proof is sound but
+ * incomplete. If it fails, the result is the first place where no rule applied, which does not disprove inclusion; `samples.ts`
+ * searches for counterexamples. Recursive schemas are handled by induction on the depth of the document. `clauses.ts` defines the
+ * normal form that is used.
  */
 import { canonicalJson } from '../../kernel/index.ts';
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
@@ -27,21 +28,24 @@ import {
 import { type Language, languageOf, lengthLanguage, patternOfWords, stringsIncluded } from './pattern.ts';
 
 export interface NotShown {
-  /** Where in the document, as a pattern: `/order/lines/0/price`. */
+  /** The location in the document, such as `/order/lines/0/price`. `*` stands for any item or property. */
   readonly path: string;
   readonly rule: string;
 }
 
-const DEPTH_MAX = 48; // steps into the document before the answer is "unsure"
+const DEPTH_MAX = 48; // the deepest document level before the answer is "unsure"
 const EMPTY_DEPTH_MAX = 6;
-const NESTING_MAX = 500; // goals inside goals: far below the stack, far above what people write
-const SPLITS_MAX = 3; // distinctions made one after the other to show one union
+const NESTING_MAX = 500; // nested goals; well below the stack limit and well above real schemas
+const SPLITS_MAX = 3; // nested case splits to prove one union
 const SPLIT_WAYS_MAX = 64;
-const PATTERNS_MAX = 4; // name patterns of one object: 16 kinds of names
+const PATTERNS_MAX = 4; // property name patterns per object, giving up to 16 combinations
 
 export class Inclusion {
   readonly #effort: Effort;
-  /** Pairs that are being shown, with the depth at which: one that comes back deeper holds by induction. */
+  /**
+   * The inclusions being proven, each with the depth at which it began. One that recurs at a greater depth is the induction
+   * hypothesis.
+   */
   readonly #shown = new Map<string, number>();
   readonly #ids = new Map<object, number>();
   #nesting = 0;
@@ -50,7 +54,7 @@ export class Inclusion {
     this.#effort = effort;
   }
 
-  /** null = shown. */
+  /** Proves that `inner` is included in `outer`. Returns null on success. */
   show(inner: readonly Part[], outer: readonly Part[], path = '', depth = 0): NotShown | null {
     this.#effort.spend();
     const goals = outer.filter((part) => part.schema !== true && !inner.some((each) => this.#same(each, part)));
@@ -74,7 +78,7 @@ export class Inclusion {
     }
   }
 
-  /** Is every document of `clause` one of `goal`? */
+  /** Proves that every document of `clause` satisfies `goal`. Returns null on success. */
   #fits(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     this.#effort.spend();
     if (this.#nesting > NESTING_MAX) throw new Undecided(`${path || '/'}: a reference is circular`);
@@ -162,9 +166,9 @@ export class Inclusion {
     return null;
   }
 
-  /** No document is in both. */
+  /** True if it is proven that no document satisfies both. */
   #apart(clause: Clause, other: Part, depth: number): boolean {
-    // What the clause excludes already may exclude more than this.
+    // They are disjoint if one of the clause's `not` constraints already covers `other`.
     for (const each of clause.origin) {
       if (isSchemaObject(each.schema) && each.schema.not !== undefined) {
         const excluded: Part = { schema: each.schema.not as JsonSchema, of: each.of };
@@ -174,9 +178,12 @@ export class Inclusion {
     return clausesOf([...clause.origin, other], this.#effort).every((both) => this.#isEmpty(both, 0));
   }
 
-  // ---- distinctions -------------------------------------------------------------------------------------------------
+  // ---- case splits ----
 
-  /** A union that no single part covers: the clause is cut into pieces, each of which may fit another part. */
+  /**
+   * For a union in which no single branch covers the clause: splits the clause into cases, each of which may fit a different
+   * branch.
+   */
   #split(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
     if (splits >= SPLITS_MAX) return false;
     const cut = (pieces: readonly SchemaObject[]): boolean =>
@@ -226,7 +233,7 @@ export class Inclusion {
     return [];
   }
 
-  // ---- one schema without alternatives ------------------------------------------------------------------------------
+  // ---- schemas without combinators ----
 
   #base(clause: Exclude<Clause, { kind: 'value' }>, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const schema = goal.schema as SchemaObject;
@@ -236,7 +243,7 @@ export class Inclusion {
       const fits = types.includes(clause.kind) || (clause.kind === 'number' && types.includes('integer') && clause.integer);
       if (!fits) return because(`type: ${clause.kind} is not ${types.join(' or ')}`);
     }
-    // Looks at all its neighbours, and at values of other types as well.
+    // These depend on all sibling keywords, and the validator also applies them to other types, so no proof is attempted.
     for (const keyword of ['unevaluatedProperties', 'unevaluatedItems']) {
       if (schema[keyword] !== undefined) return because(keyword);
     }
@@ -259,7 +266,7 @@ export class Inclusion {
     }
   }
 
-  /** A clause that has few values all of which are in the set. */
+  /** Whether the clause allows only finitely many values, all of which satisfy one of the `const` schemas in `parts`. */
   #finite(clause: Clause, parts: readonly Part[]): boolean {
     const pieces = clause.kind === 'number' && clause.integer ? this.#pieces(clause, []) : [];
     if (clause.kind === 'array' && clause.max === 0) pieces.push({ const: [] });
@@ -289,7 +296,7 @@ export class Inclusion {
     )
       return because(`exclusiveMaximum ${exclusiveMaximum}`);
     if (typeof multipleOf !== 'number') return null;
-    // Fractions are compared with rounding by the checker: only the same one is certain.
+    // The validator rounds when it tests fractional multiples, so only an identical fraction is certain.
     const divides = clause.multiples.some(
       (each) =>
         each === multipleOf || (Number.isSafeInteger(each) && Number.isSafeInteger(multipleOf) && each % multipleOf === 0),
@@ -332,7 +339,7 @@ export class Inclusion {
     for (let i = 0; i <= length && i < clause.max; i++) {
       const outer: Part = { schema: prefix[i] ?? (items as JsonSchema), of: goal.of };
       const inner = itemAt(clause, i);
-      // An item that cannot be ends the array before it: then the later places do not matter either.
+      // If no item is possible at this index, the array ends before it and later indexes do not matter.
       if (this.#isEmptyPart(inner, 0)) return null;
       const not = this.show(inner, [outer], `${path}/${i < length ? i : '*'}`, depth + 1);
       if (not !== null) return not;
@@ -366,12 +373,15 @@ export class Inclusion {
     return null;
   }
 
-  /** Can a name match all of `matched`? (That it matches none of the others is not asked: more names are looked at, never fewer.) */
+  /**
+   * Whether a property name could match exactly the patterns in `matched`. It may wrongly return true, which only checks more
+   * names.
+   */
   #anyName(matched: ReadonlySet<string>, patterns: readonly string[]): boolean {
     const inner = [...matched].map(languageOf);
     if (inner.length === 0 || inner.includes(null)) return true;
     const only = patterns.filter((each) => !matched.has(each));
-    // A pattern that all these names match anyway cannot be left out.
+    // The combination is impossible if every such name also matches a pattern outside `matched`.
     for (const each of only) {
       const language = languageOf(each);
       if (language !== null && stringsIncluded(inner as Language[], language).answer === 'yes') return false;
@@ -379,14 +389,14 @@ export class Inclusion {
     return stringsIncluded(inner as Language[], null).answer !== 'yes';
   }
 
-  /** Keywords that depend on their neighbours: shown only where one part of the clause says the same, word for word. */
+  /** For a keyword without a proof rule: succeeds only if one of the clause's parts is identical to the goal. */
   #whole(clause: Clause, goal: Part, path: string, keyword: string): NotShown | null {
     return clause.origin.some((each) => this.#same(each, goal)) ? null : { path, rule: keyword };
   }
 
-  // ---- emptiness ----------------------------------------------------------------------------------------------------
+  // ---- emptiness ----
 
-  /** True only when no document can satisfy it. */
+  /** True only if it is proven that no document satisfies the clause. */
   #isEmpty(clause: Clause, depth: number): boolean {
     this.#effort.spend();
     if (clause.kind === 'value') return false;
@@ -402,7 +412,7 @@ export class Inclusion {
       const all = [...languages, ...(within === null || (clause.min === 0 && clause.max === Infinity) ? [] : [within])];
       if (all.length > 1 && stringsIncluded(all, null).answer === 'yes') return true;
     }
-    // What it excludes may be all there is.
+    // The clause is also empty if one of its `not` constraints covers all the rest of it.
     if (depth > 1) return false;
     return clause.origin.some(({ schema, of }) => {
       if (!isSchemaObject(schema) || schema.not === undefined) return false;
@@ -423,7 +433,7 @@ export class Inclusion {
     return clausesOf(parts, this.#effort).every((clause) => this.#isEmpty(clause, depth));
   }
 
-  // ---- identity -----------------------------------------------------------------------------------------------------
+  // ---- schema identity ----
 
   #same(a: Part, b: Part): boolean {
     if (a.schema === b.schema && a.of === b.of) return true;
@@ -449,7 +459,7 @@ export class Inclusion {
 const texts = new WeakMap<object, string>();
 const TEXT_MAX = 20_000;
 
-/** One text for one meaning, with references replaced by what they mean; null when it is recursive or too long. */
+/** A canonical text of the schema with its references inlined, or null if it is recursive or too large. */
 function textOf({ schema, of }: Part): string | null {
   if (typeof schema === 'boolean') return String(schema);
   const known = texts.get(schema);
@@ -480,7 +490,7 @@ function textOf({ schema, of }: Part): string | null {
   try {
     text = canonicalJson(expand(schema, 0));
   } catch {
-    // Too deep for a text: then only the same object is the same.
+    // The schema is too deep or large for a text, so it is compared by object identity only.
   }
   if (text.length > TEXT_MAX) text = '';
   texts.set(schema, text);
@@ -491,11 +501,15 @@ function typeOf(value: unknown): string {
   return value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value;
 }
 
-/** Whether arrays of `known` hold at least as many items of the same kind as `wanted` asks for, and no more than it allows. */
+/**
+ * Whether the `contains` constraint of `known` implies that of `wanted`: the same item schema, with counts that are at least as
+ * strict.
+ */
 function containsAsMany(known: JsonSchema, wanted: SchemaObject): boolean {
   if (!isSchemaObject(known) || known.contains === undefined) return false;
   const same = JSON.stringify(known.contains);
-  if (same !== JSON.stringify(wanted.contains) || same.includes('"$ref"')) return false; // a reference means something else elsewhere
+  // The same reference may resolve differently in the two bundles.
+  if (same !== JSON.stringify(wanted.contains) || same.includes('"$ref"')) return false;
   const count = (schema: SchemaObject, keyword: string, none: number): number =>
     typeof schema[keyword] === 'number' ? schema[keyword] : none;
   return (
