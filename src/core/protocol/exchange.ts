@@ -1,15 +1,16 @@
 /**
- * The exchange: in which queue an envelope waits and who is offered it next, for all addresses that one process serves. It is
- * what every bus does the same, so a bus adds only the way there: nothing, virtual time, a socket, NATS. It never waits, never
- * reads a clock and never calls a receiver from inside `send`.
+ * The queueing and fan-out logic that all bus implementations share, for the addresses that one process serves. A bus adds only
+ * the transport, such as a socket, NATS or virtual time. The exchange never blocks, reads a clock, or calls a receiver from
+ * inside `send`.
  *
- *   address     one queue of four lanes, one receiver
- *   group, topic   everybody who is a member when it is sent gets a copy in the queue of its own address
- *   pool        one queue; one member that has room takes the message, in turns; who refuses or leaves has not had it
+ * - An individual address has one receiver and one queue with four priority lanes (0 is the most urgent).
+ * - A group or topic copies each message into the queue of every current member.
+ * - A pool has one queue, and offers each message to its members in round-robin order until one accepts it.
  *
- * A receiver that refuses keeps its messages: that lane and the less urgent ones wait for `resume`, more urgent ones go on, so
- * that a host full of bulk work still hears a drain, a halt or a reply. What cannot be delivered goes back with a reason.
- * A member of groups that does not keep up is warned, then has to ask for every batch, then is out of its groups.
+ * If a receiver declines a message, that lane and the less urgent ones pause until `resume`. More urgent lanes continue, so a
+ * host that is full of bulk work still receives halts and replies. Undeliverable messages are reported with a reason.
+ *
+ * A slow group member is first warned, then demoted to pulling its messages in batches, and finally removed from its groups.
  */
 import { assert, Lanes, type Millis, type Priority } from '../kernel/index.ts';
 import { addressOf, type Envelope } from './envelope.ts';
@@ -17,20 +18,22 @@ import type { Refusal } from './refusal.ts';
 import { parseSubject } from './subject.ts';
 
 export const PRESSURED_ABOVE = 1024;
-// Senders stop feeding bulk work at 1,024; what their batches in hand still send has to fit: 64 senders with as much again.
+// Senders pause bulk work at `PRESSURED_ABOVE`, but still send the batches that they have in progress. This leaves space for
+// about 64 such senders.
 const QUEUE_MAX = 64 * 1024;
-const RESERVE = 1024; // for control and replies
-const TURN_MAX = 256; // messages to one address in one turn: about 5 ms of a host's work, then timers and I/O
-const ADDRESSES_MAX = 128 * 1024; // 30,000 agents' hosts, groups and topic buckets; an address costs about 500 bytes
-const SKEW: Millis = 2000; // as hosts grant each other
+const RESERVE = 1024; // slots reserved for control messages and replies
+const TURN_MAX = 256; // messages per address in one turn: about 5 ms of work, so that timers and I/O can run
+const ADDRESSES_MAX = 128 * 1024; // enough for the hosts, groups and topic buckets of 30,000 agents, at about 500 bytes each
+const SKEW: Millis = 2000; // the clock skew that hosts tolerate
 const WARNED_AT = 0.5;
 const DEMOTED_AT = 0.8;
-const RECOVERED_AT = 0.25; // well below the warning, so that one message more or less does not flap
+const RECOVERED_AT = 0.25; // well below the warning level, to prevent flapping
 
 /**
- * Takes a message or answers that there is no room for it now. `pull`: the address was demoted; after this batch only messages
- * of priority 0 come by themselves, everything else for each `resume`, 256 at a time. `received`: the message as it came, where the
- * bus left out of `envelope` what no contract here knows.
+ * Accepts a message, or returns false if the receiver is full.
+ *
+ * `pull` is true while the address is demoted. Only priority 0 is then delivered unprompted, and each `resume` releases 256 other
+ * messages. `received` is the original message, if the bus dropped fields from `envelope` that the local contract does not know.
  */
 export type Receive = (envelope: Envelope, pull: boolean, received?: Envelope) => boolean;
 
@@ -38,17 +41,17 @@ export interface ConsumerNotice {
   readonly address: string;
   readonly state: 'warned' | 'demoted' | 'cut' | 'recovered';
   readonly waiting: number;
-  /** For people. */
+  /** A readable explanation. */
   readonly detail: string;
 }
 
 export interface ExchangeOptions {
-  /** Something can be delivered: call `deliver` in a later turn. Called once until then. */
+  /** Signals that messages are ready. The bus should call `deliver` in a later turn, and is not signalled again until then. */
   readonly onReady: () => void;
-  /** A message (or a member's copy of it) that will not be delivered: expired, or its queue is full. */
+  /** Reports a message, or one member's copy, that is dropped because it expired or its queue is full. */
   readonly onUndelivered: (envelope: Envelope, refusal: Refusal) => void;
   readonly onConsumer?: (notice: ConsumerNotice) => void;
-  /** Messages in one queue, reserve for control included. */
+  /** The capacity of each queue, including the reserve for control messages. */
   readonly queueMax?: number;
 }
 
@@ -56,23 +59,25 @@ interface Queue {
   readonly address: string;
   readonly kind: 'address' | 'pool' | 'fan';
   readonly lanes: Lanes<Envelope>;
-  /** The least urgent lane that its receiver did not refuse; -1: it refused even what is most urgent. */
+  /** The least urgent lane that is not paused, or -1 if the receiver declined even priority 0. */
   open: Priority | -1;
   receive: Receive | null;
-  /** Of a pool, group or topic. Replaced, never changed, because a receiver may leave while it is walked. */
+  /**
+   * The members of a pool, group or topic. The array is replaced instead of mutated, because a member may leave during iteration.
+   */
   members: readonly Queue[];
-  /** The topic of which this is a bucket. */
+  /** For a topic bucket, the queue of the whole topic. */
   readonly above: Queue | null;
-  /** Groups, topics and pools of this address. */
+  /** The groups, topics and pools that this address has joined. */
   readonly memberOf: Set<Queue>;
-  /** Which member of a pool has its turn. */
+  /** For a pool, the round-robin position in `members`. */
   next: number;
   listed: boolean;
-  /** What it may still be offered in this turn. */
+  /** How many more messages may be offered in this turn. */
   budget: number;
-  /** When demoted: what it may still be offered until the next `resume`. */
+  /** While demoted, how many more messages may be offered before the next `resume`. */
   pulls: number;
-  /** The whole of a topic: its buckets point to it. */
+  /** True for a whole topic, which is never removed because its buckets refer to it. */
   readonly pinned: boolean;
   grade: 'well' | 'warned' | 'demoted';
 }
@@ -96,17 +101,17 @@ export class Exchange {
     return this.#ready.length > 0;
   }
 
-  /** Messages that wait, in all queues. */
+  /** The number of messages in all queues. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /** No message that waits expires before this; infinite when none waits. */
+  /** A lower bound on the next expiry of a queued message, or Infinity if none is queued. */
   get expiry(): Millis {
     return this.#waiting === 0 ? Number.POSITIVE_INFINITY : this.#earliest;
   }
 
-  /** Messages to groups and topics that had no member. */
+  /** The number of messages that were sent to a group or topic without members. */
   get unheard(): number {
     return this.#unheard;
   }
@@ -121,14 +126,17 @@ export class Exchange {
     }
   }
 
-  /** The addresses whose queues a message to this audience goes to now; one that is no group or topic is its own. */
+  /**
+   * The addresses that a message to this audience would be queued for: the members of a group or topic, or else the audience
+   * itself.
+   */
   targets(audience: string): readonly string[] {
     const queue = this.#queueOf(audience);
     if (queue === null || queue.kind !== 'fan') return [audience];
     return this.#heardBy(queue).map(({ address }) => address);
   }
 
-  /** Files a message that a transport brought for one of `targets`. */
+  /** Queues a message that a transport has delivered for one of its `targets`. */
   arrive(address: string, envelope: Envelope): void {
     const queue = this.#queueOf(address);
     if (queue === null) return this.#refuseAddress(envelope);
@@ -136,7 +144,7 @@ export class Exchange {
     else this.#copy(queue, envelope);
   }
 
-  /** Messages that wait for this audience; for a group or topic those of its slowest member. */
+  /** The number of messages queued for this audience. For a group or topic, the longest queue among its members. */
   depth(audience: string): number {
     const queue = this.#queues.get(audience);
     if (queue === undefined) return 0;
@@ -159,20 +167,22 @@ export class Exchange {
     this.#drop(queue);
   }
 
-  /** The receiver has room again; when it was demoted, for a batch. */
+  /** Resumes delivery to a receiver that has space again. A demoted receiver gets one more batch. */
   resume(address: string): void {
     const queue = this.#queues.get(address);
     if (queue !== undefined) this.#reopen(queue);
   }
 
-  /** Takes back what waits for this address and is meant. Not from inside a receiver. */
+  /**
+   * Removes and returns the queued messages of this address that match the predicate. Must not be called from inside a receiver.
+   */
   withdraw(address: string, isMeant: (envelope: Envelope) => boolean): readonly Envelope[] {
     const withdrawn = this.#queues.get(address)?.lanes.remove(isMeant) ?? [];
     this.#waiting -= withdrawn.length;
     return withdrawn;
   }
 
-  /** Makes an address a member of a group, a topic (or one bucket of it) or a pool. Twice is once. */
+  /** Adds an address to a group, a topic, a topic bucket or a pool. Joining again has no effect. */
   join(address: string, to: string): void {
     assertJoinable(address, to);
     const [queue, target] = [this.#queueOf(address), this.#queueOf(to)];
@@ -194,7 +204,7 @@ export class Exchange {
     this.#drop(queue);
   }
 
-  /** Offers what is ready, at most 256 messages to an address. What is sent meanwhile is for the next turn. */
+  /** Offers the ready messages, at most 256 for each address. Messages sent during the call wait for the next turn. */
   deliver(now: Millis): void {
     assert(!this.#delivering, 'a receiver must not call deliver: delivery is not reentrant');
     this.#delivering = true;
@@ -210,15 +220,15 @@ export class Exchange {
       this.#delivering = false;
       for (const queue of turn) {
         queue.listed = false;
-        this.#wake(queue); // also after a receiver threw: the others get theirs
+        this.#wake(queue); // even if a receiver threw, so that the other queues are not stranded
         this.#drop(queue);
       }
     }
   }
 
-  /** Takes out what expired while it waited, and says so. O(waiting): call it at `expiry`, not more often than once a second. */
+  /** Removes and reports expired messages. It scans all queued messages, so call it at `expiry` and at most once a second. */
   sweep(now: Millis): void {
-    this.#earliest = Number.POSITIVE_INFINITY; // first: whoever is told may send
+    this.#earliest = Number.POSITIVE_INFINITY; // reset first, because `onUndelivered` may send
     for (const queue of this.#queues.values()) {
       if (queue.lanes.size === 0) continue;
       const expired = queue.lanes.remove((envelope) => {
@@ -244,7 +254,7 @@ export class Exchange {
         this.#take(queue, envelope.priority);
         this.#expire(queue, envelope, now);
       } else if (queue.receive(envelope, queue.grade === 'demoted')) {
-        // It heads its lane still: what the receiver sent meanwhile is behind it, or in another lane.
+        // It is still the head of its lane, because anything that the receiver sent was appended.
         this.#take(queue, envelope.priority);
       } else {
         queue.open = (envelope.priority - 1) as Priority | -1;
@@ -265,12 +275,12 @@ export class Exchange {
       } else if (this.#offer(pool, envelope)) {
         this.#take(pool, envelope.priority);
       } else {
-        return; // nobody has room for this lane, so nobody has for a less urgent one
+        return; // no member accepts this lane, so none accepts a less urgent one
       }
     }
   }
 
-  /** To the members of a pool in turns, each at most once. */
+  /** Offers a message to each member of a pool in round-robin order, until one accepts it. */
   #offer(pool: Queue, envelope: Envelope): boolean {
     const { members } = pool;
     for (let i = 0; i < members.length; i++) {
@@ -293,7 +303,7 @@ export class Exchange {
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
-  /** One member's copy of a message to many: a slow one must not hold up the others. */
+  /** Queues one member's copy of a group or topic message. A slow member is degraded so that it cannot block the others. */
   #copy(queue: Queue, envelope: Envelope): void {
     if (this.#push(queue, envelope)) {
       if (queue.lanes.size >= this.#queueMax * WARNED_AT) this.#degrade(queue);
@@ -361,7 +371,7 @@ export class Exchange {
 
   #cut(queue: Queue): void {
     const left = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
-    if (left.length === 0) return; // cut before; its last copies are still on their way
+    if (left.length === 0) return; // already removed; a copy was still in transit
     for (const target of left) this.leave(queue.address, target.address);
     const names = left.map(({ address }) => address).join(', ');
     this.#notice(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
@@ -426,14 +436,14 @@ export class Exchange {
     return queue;
   }
 
-  /** Forgets an address that nobody uses. */
+  /** Removes an address's queue if it is unused. */
   #drop(queue: Queue): void {
     if (queue.receive !== null || queue.lanes.size > 0 || queue.listed || queue.pinned) return;
     if (queue.members.length === 0 && queue.memberOf.size === 0) this.#queues.delete(queue.address);
   }
 }
 
-/** A caller's mistake, wherever the exchange is. */
+/** Asserts that `address` is an individual address and `to` a group, topic or pool. */
 export function assertJoinable(address: string, to: string): void {
   assert(hasMembers(to), `cannot join ${to}: it is not a group, a topic or a pool`);
   assert(!hasMembers(address), `${address} cannot join ${to}: only an individual address can be a member`);
@@ -444,7 +454,7 @@ export function hasMembers(address: string): boolean {
   return kind === 'group' || kind === 'topic' || kind === 'pool';
 }
 
-/** The least urgent lane that may be offered; -1: none. */
+/** The least urgent lane that may be delivered now, or -1 if none may. */
 function reach(queue: Queue): Priority | -1 {
   return queue.grade === 'demoted' && queue.pulls <= 0 && queue.open > 0 ? 0 : queue.open;
 }

@@ -1,7 +1,9 @@
 /**
- * Events that another program made keep its id as their idempotency key, under an id of ours that follows from it. So the same event
- * is the same message each time it comes, and goes back as it was: whether it said a time is in the id too, and what that time has
- * below a millisecond stands behind the key.
+ * Maps the identity of a CloudEvent from another program (a *foreign* event) onto an envelope, and back. The event's id becomes
+ * the idempotency key, and the envelope's id is a hash of it, so a redelivered event is the same message.
+ *
+ * The mapping is reversible. The hash also encodes whether the event had a time, and any sub-millisecond digits of that time are
+ * appended to the key.
  */
 import { type Id, sha256Hex } from '../kernel/index.ts';
 
@@ -12,21 +14,21 @@ interface EventNames {
 }
 
 export interface ForeignEvent {
-  /** Their name for it. */
+  /** The id that the other program gave it. */
   readonly id: string;
   readonly isTimed: boolean;
-  /** Digits of its time below the millisecond, without zeros at the end. */
+  /** The sub-millisecond digits of its time, without trailing zeros. */
   readonly finer: string;
 }
 
-/** Ours for the event of this source. */
+/** Derives the envelope id and idempotency key for a foreign event from `source`. */
 export function namesOfForeign(source: string, { id, isTimed, finer }: ForeignEvent): EventNames {
   const key = finer === '' ? id : `${id}+${finer}`;
   const said = JSON.stringify([source, key, finer === '' ? isTimed : 'finer']);
   return { id: sha256Hex(said).slice(0, 32) as Id, idempotencyKey: key };
 }
 
-/** null: it is a message of ours. */
+/** Recovers the foreign event behind an envelope. Returns null for a native message. */
 export function foreignOf({ id, source, idempotencyKey: key }: EventNames & { readonly source: string }): ForeignEvent | null {
   if (key === id) return null;
   const cut = key.lastIndexOf('+');

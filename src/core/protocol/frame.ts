@@ -1,14 +1,25 @@
 /**
- * The unit of transport, signature, durability and acknowledgement between two hosts: up to 1,000 messages behind one header
- * and before one tag that covers every byte. One signature for each of 64 messages costs eleven times one for all of them.
- * Keeps no keys and knows no clock: sealing and unsealing are handed in, the runtime decides when a frame that is not full goes.
+ * Frames: the batches of up to 1,000 messages in which hosts send, authenticate and acknowledge traffic. One authentication tag
+ * covers the whole frame, because signing 64 messages separately costs eleven times as much. The caller supplies the functions
+ * that compute the tag (*seal*) and verify it (*unseal*), and decides when to flush. Frames are not encrypted.
  *
- * big endian:
- *   0 "SKF" 2 · 4 u8 authentication (0 stub, 1 host signature, 2 session MAC) · 5 u8 zero · 6 u16 messages (1..1000)
- *   8 u32 bytes of the frame, tag included · 12 u32 incarnation of the sender
- *   16 16 B key: first half of SHA-256(public key), or 8 B session and 8 B zero, or zero · 32 u64 sequence of the frame
- *   40 6 B sending host · 46 6 B receiving host (zero: whoever reads it) · 52 u32 second in which it was signed, or zero · 56 8 B fingerprint of the wire table
- *   64 messages, one after the other (envelope-wire.ts) · tag: 8 (stub), 64 (Ed25519) or 32 bytes (keyed BLAKE3 of the SHA-256)
+ * The layout is big-endian:
+ *
+ *   offset  size  field
+ *   0       4     "SKF" and the layout version 2
+ *   4       1     authentication: 0 stub, 1 host signature, 2 session MAC
+ *   5       1     zero
+ *   6       2     number of messages, 1 to 1000
+ *   8       4     frame length, including the tag
+ *   12      4     the sender's incarnation
+ *   16      16    key: first half of SHA-256(public key), or an 8-byte session id and 8 zeros, or zeros
+ *   32      8     sequence number
+ *   40      6     sending host
+ *   46      6     receiving host, or zeros for any receiver
+ *   52      4     signing time in seconds, or zero
+ *   56      8     fingerprint of the wire table
+ *   64            the messages (see envelope-wire.ts)
+ *                 tag: 8 bytes (stub), 64 (Ed25519) or 32 (keyed BLAKE3 of the SHA-256)
  */
 import { assert, equalBytes, fromHex, hex } from '../kernel/index.ts';
 import type { Envelope } from './envelope.ts';
@@ -19,11 +30,11 @@ import { Writer } from './wire-lanes.ts';
 import { FINGERPRINT_BYTES, type Result, type WireTable } from './wire-table.ts';
 
 export const FRAME_HEADER_BYTES = 64;
-const MAGIC = new Uint8Array([0x53, 0x4b, 0x46, 2]); // "SKF", layout version 2: what says nothing is left out of a message
+const MAGIC = new Uint8Array([0x53, 0x4b, 0x46, 2]); // "SKF" and layout version 2, in which messages omit their default fields
 const NO_HOST = '000000000000';
 const TAG_BYTES_MAX = 64;
 
-/** How a frame proves where it comes from; the position is the number on the wire, append only. */
+/** The authentication methods. The index is sent on the wire, so only append to this list. */
 export const FRAME_AUTHENTICATIONS = ['stub', 'signature', 'session'] as const;
 export type FrameAuthentication = (typeof FRAME_AUTHENTICATIONS)[number];
 const TAG_BYTES: Readonly<Record<FrameAuthentication, number>> = { stub: 8, signature: 64, session: 32 };
@@ -31,24 +42,24 @@ const KEY_BYTES: Readonly<Record<FrameAuthentication, number>> = { stub: 0, sign
 
 export interface FrameHeader {
   readonly authentication: FrameAuthentication;
-  /** signature: the first 16 bytes of SHA-256(public key); session: its 8 bytes; stub: empty. */
+  /** For `signature`, the first 16 bytes of SHA-256(public key). For `session`, the 8-byte session id. For `stub`, empty. */
   readonly key: Uint8Array;
   /** Counts the sender's frames to this receiver, for the replay window. */
   readonly sequence: number;
-  /** 12 hexadecimal digits each; `to` is null for whoever reads it. */
+  /** Host ids of 12 hexadecimal digits. `to` is null if any host may receive the frame. */
   readonly from: string;
   readonly to: string | null;
   readonly incarnation: number;
-  /** signature: when it was signed, in seconds since 1970; else 0. */
+  /** For `signature`, the signing time in seconds since the Unix epoch. Otherwise 0. */
   readonly signedAt: number;
 }
 
-/** The tag over all the bytes before it. */
+/** Computes the authentication tag of a frame's header and messages. */
 export type Seal = (bytes: Uint8Array) => Uint8Array;
-/** Why the tag is not the one that these bytes have under the key that the header names, or null. */
+/** Verifies a frame's tag under the key that its header names. Returns null if it is valid. */
 export type Unseal = (header: FrameHeader, bytes: Uint8Array, tag: Uint8Array) => Refusal | null;
 
-/** Collects messages for one peer; reused for frame after frame. */
+/** Collects the messages for one peer into a frame. The builder is reused for successive frames. */
 export class FrameBuilder {
   readonly #table: WireTable;
   readonly #to: Writer = new Writer(FRAME_BYTES_MAX - TAG_BYTES_MAX);
@@ -63,17 +74,20 @@ export class FrameBuilder {
     return this.#count;
   }
 
-  /** Without the tag. */
+  /** The size so far, without the tag. */
   get bytes(): number {
     return this.#to.at;
   }
 
-  /** Worth sending now, however short it has waited. */
+  /** True if the frame has enough messages to be sent without further waiting. */
   get isDue(): boolean {
     return this.#count >= FRAME_MESSAGES_FLUSH;
   }
 
-  /** `full`: not added; seal the frame and offer the message again. A refusal says why no frame can carry it. */
+  /**
+   * Adds a message. On `full`, the caller should seal the frame and add the message again. A refusal means that no frame can
+   * carry it.
+   */
   add(envelope: Envelope): 'added' | 'full' | Refusal {
     if (this.#count >= FRAME_MESSAGES_MAX) return 'full';
     this.#to.overflow = false;
@@ -83,7 +97,7 @@ export class FrameBuilder {
     return 'added';
   }
 
-  /** The frame as bytes of its own; the builder is empty again. */
+  /** Returns the authenticated frame in a new array, and empties the builder. */
   seal(header: FrameHeader, seal: Seal): Uint8Array {
     assert(this.#count > 0, 'a frame holds at least one message');
     const end = this.#to.at;
@@ -104,7 +118,7 @@ export class FrameBuilder {
   }
 }
 
-/** All of them in one frame, or why that cannot be. */
+/** Encodes all envelopes as one frame. Fails if one is invalid or they do not fit. */
 export function encodeFrame(
   header: FrameHeader,
   envelopes: readonly Envelope[],
@@ -152,16 +166,16 @@ function hostBytes(host: string): Uint8Array {
   return bytes;
 }
 
-/** A frame whose tag was right. */
+/** A frame whose tag has been verified. */
 export interface Frame {
   readonly header: FrameHeader;
-  /** They read from the bytes of the frame, which must not change any more. */
+  /** Views of the frame's bytes, which must therefore not be modified. */
   readonly messages: readonly WireMessage[];
 }
 
 /**
- * Checks size, header and tag, in this order, before the first byte of a message is looked at; then only that the messages
- * fill the frame. Never throws, whatever the bytes. What is wrong inside one message is found when that message is read.
+ * Checks the size, header and tag before it reads any message, and then checks that the message lengths add up. Errors inside a
+ * message surface when that message is decoded. Never throws.
  */
 export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): Result<Frame> {
   if (bytes.length > FRAME_BYTES_MAX) return refused('invalid', `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`);

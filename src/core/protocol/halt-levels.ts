@@ -2,7 +2,7 @@
 
 export type HaltLevel = 'FROZEN' | 'REDUCING' | 'HALTED' | 'KILLED';
 
-/** Of an activity: it begins a piece of work, continues one, or only winds work down. */
+/** An activity's role: it begins a piece of work, continues one, or only winds work down. */
 export type WorkPhase = 'new' | 'continuing' | 'reducing';
 
 export interface HaltMode {
@@ -29,7 +29,10 @@ export function abortsWork({ level }: { readonly level: HaltLevel }): boolean {
   return HALT_MODES[level].abortsWork;
 }
 
-/** The state of a fleet or flow under the most severe halt of all of it, and the halts of its parts. */
+/**
+ * The state to display for a fleet or flow, given the most severe halt of the whole and the halts of its parts. Null if it is
+ * running.
+ */
 export function haltedState(
   whole: { readonly level: HaltLevel } | undefined,
   parts: readonly { readonly level: HaltLevel }[],

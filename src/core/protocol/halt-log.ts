@@ -1,12 +1,14 @@
 /**
- * The log of halts: takes only sound orders, and says what is halted. One authorised signature halts; a resume needs m people of
- * different roles, who confirm together or one after the other, names one halt of the same scope and lapses. It only grows, so
- * whoever saw more of it is halted at least as much. Who acts on it is not decided here.
+ * The append-only log of signed halt orders. It validates each order and derives which scopes are halted; enforcing that is up to
+ * the hosts. Orders are numbered by their *epoch*.
  *
- *   halt ──▶ in force ──resume, 1 of m … m of m──▶ over, 10 % may go ──stage──▶ 50 % ──stage──▶ 100 %     a new halt at any time
+ * One authorized signature is enough to halt, at any time. Resuming a halt needs m operators with different roles, who sign
+ * together or in turn before their confirmations expire. Work then restarts in stages:
  *
- * A log may follow that of another machine. Each order of that one is passed on as it was signed there and checked here once more;
- * its halts hold here under an epoch of here, and only an end that was signed there ends them.
+ *   halt ──▶ in force ──m confirmations──▶ 10% may run ──stage──▶ 50% ──stage──▶ 100%
+ *
+ * A log can *follow* another machine's log. Each order of that log is relayed with its original signatures and verified again.
+ * Its halts get local epochs, and only a resume signed on the other machine ends them.
  */
 import { HALT_MODES } from './halt-levels.ts';
 import { canonicalJson, fromHex, type Millis } from '../kernel/index.ts';
@@ -29,26 +31,26 @@ import {
 import { verifyIn } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 
-/** What is numbered by each directory for itself: a halt of it means nothing elsewhere. */
+/** Scopes whose names are local to one state directory. Their halts do not apply on a following machine. */
 const LOCAL = /^(?:run|host|room|mesh|sector|cluster)(?:\/|$)/;
-const ORDERS_MAX = 100_000; // 30,000 agents halted and resumed one by one; a log of more is no log of halts
+const ORDERS_MAX = 100_000; // enough to halt and resume 30,000 agents one by one
 
 export interface HaltInForce {
   readonly order: HaltOrder;
   readonly level: HaltLevel;
 }
 
-/** Who confirmed a resume so far. */
+/** The roles that have confirmed a resume so far, and how many are needed. */
 export interface Confirmed {
   readonly roles: readonly string[];
   readonly needs: number;
-  /** When the first of them lapses; null while nobody confirmed. */
+  /** When the oldest confirmation expires, or null if there is none. */
   readonly until: Millis | null;
 }
 
 interface Followed {
   readonly log: HaltLog;
-  /** By the epoch of a halt there, its epoch here. */
+  /** Maps a halt's epoch in the followed log to its local epoch. */
   readonly here: Map<number, number>;
 }
 
@@ -58,18 +60,18 @@ interface Person {
 }
 
 export class HaltLog {
-  /** Who could sign before the first order. */
+  /** The operators who were authorized before the first order. */
   readonly firstAuthority: HaltAuthority;
   readonly #crypto: Crypto;
   readonly #orders: HaltOrder[] = [];
   readonly #halts = new Map<number, HaltOrder>();
-  /** Of each order, by its epoch, the key that signed it first. */
+  /** The first signer's public key, by the order's epoch. */
   readonly #signers = new Map<number, string>();
-  /** Of each key the machine that it was first used on. */
+  /** The machine on which each key was first used. */
   readonly #homes = new Map<string, string>();
-  /** By the epoch of a halt: what may go of what it had stopped, and the order that ended it. */
+  /** The resumed halts by epoch, with the percentage that may run and the epoch of the resume (`by`). */
   readonly #resumed = new Map<number, { readonly scope: string; readonly share: number; readonly by: number }>();
-  /** By what is to be confirmed, then by public key: one person is one role, however many they hold. */
+  /** Pending confirmations, by action and then by public key, so that an operator with several roles counts once. */
   readonly #confirming = new Map<string, Map<string, Person>>();
   #authority: HaltAuthority;
   #epoch = 0;
@@ -89,33 +91,36 @@ export class HaltLog {
     return this.#orders;
   }
 
-  /** The record of another machine, as far as it is known here; null = this one stands alone. */
+  /** The local copy of the followed log, or null if this log follows none. */
   get followed(): HaltLog | null {
     return this.#followed?.log ?? null;
   }
 
-  /** The followed record if it is a cluster's, whose hosts have the same names on every machine. */
+  /** The followed log if it is a cluster's, in which scope names mean the same on every machine. Otherwise null. */
   get cluster(): HaltLog | null {
     return this.followed?.firstAuthority.signers.some(({ publicKey }) => publicKey === ANY_KEY) === true ? this.followed : null;
   }
 
-  /** What a halt of the followed record is called here; null = it means nothing here. */
+  /** The local epoch of a halt in the followed log, or null if it does not apply here. */
   hereOf(theirs: number): number | null {
     return this.#followed?.here.get(theirs) ?? null;
   }
 
-  /** The cluster's epoch for a halt of this record; null if it is not one of the cluster's. */
+  /** The cluster's epoch for a local halt, or null if the halt did not come from the cluster. */
   clusterEpochOf(halt: number): number | null {
     const theirs = this.#halts.get(halt)?.relayed?.order.epoch;
     return theirs !== undefined && this.cluster !== null && this.hereOf(theirs) === halt ? theirs : null;
   }
 
-  /** Who may sign now. */
+  /** The operators who are currently authorized. */
   get authority(): HaltAuthority {
     return this.#authority;
   }
 
-  /** Takes the order that is next by its epoch. Null: it holds from now on. `now`: it is being written; null: it was, and is read. */
+  /**
+   * Validates and appends the next order. Returns null on success. Pass `now` for a new order, or null to replay a stored one
+   * without checking its age.
+   */
   admit({ order, signatures }: SignedHaltOrder, now: Millis | null): Refusal | null {
     if (order.epoch !== this.#epoch + 1)
       return no(
@@ -144,7 +149,10 @@ export class HaltLog {
     return null;
   }
 
-  /** Puts a global halt in the place of an order that cannot be believed: who can write here can stop, never start. */
+  /**
+   * Appends a global halt in place of an order that failed validation. Tampering with the log can therefore stop work, but never
+   * start it.
+   */
   distrust(epoch: number, why: string, at: Millis): void {
     const order: HaltOrder = {
       epoch: Math.max(epoch, this.#epoch + 1),
@@ -160,7 +168,7 @@ export class HaltLog {
     this.#take(order, []);
   }
 
-  /** The halts of these scopes that nobody ended, most severe first, then the oldest. Null = of all scopes. */
+  /** The active halts of these scopes, or of all scopes if `scopes` is null. Sorted by descending severity, then oldest first. */
   inForce(scopes: readonly string[] | null): readonly HaltInForce[] {
     const found: HaltInForce[] = [];
     for (const order of this.#halts.values()) {
@@ -169,8 +177,11 @@ export class HaltLog {
     return found.toSorted((a, b) => HALT_MODES[b.level].severity - HALT_MODES[a.level].severity || a.order.epoch - b.order.epoch);
   }
 
-  /** Percent of these scopes that may go, and the halt whose resume is not through yet: the last one that was resumed, because what
-   *  goes well after it has gone well after all before it. A thaw has no stages, and ends none. */
+  /**
+   * The percentage of work that may run in these scopes, and the epoch of the halt whose staged resume is in progress (`names`).
+   * Only the latest resume counts, since its stages also test recovery from earlier halts. A thaw has no stages and does not end
+   * another resume's.
+   */
   stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
     for (const [names, { scope, share, by }] of this.#resumed) {
@@ -184,23 +195,26 @@ export class HaltLog {
     return this.#halts.get(epoch) ?? null;
   }
 
-  /** The key that signed this order, and the machine that it was first used on: a key that wanders may be stolen. */
+  /**
+   * The key that signed an order, and the machine on which that key was first used. A key that appears on another machine may be
+   * stolen.
+   */
   signerOf(epoch: number): { readonly publicKey: string; readonly home: string | null } {
     const publicKey = this.#signers.get(epoch) ?? '';
     return { publicKey, home: this.#homes.get(publicKey) ?? null };
   }
 
-  /** The epoch of the order that ended this halt; null while it is in force. */
+  /** The epoch of the order that ended this halt, or null while it is in force. */
   endedBy(halt: number): number | null {
     return this.#resumed.get(halt)?.by ?? null;
   }
 
-  /** Who has confirmed the end of this halt, as of now. */
+  /** The unexpired confirmations for resuming this halt. */
   confirmed(halt: number, now: Millis): Confirmed {
     return this.#confirmed(`resume ${halt}`, now);
   }
 
-  /** Who has confirmed that these operators take over. */
+  /** The unexpired confirmations for replacing the operators with `authority`. */
   confirmedOperators(authority: HaltAuthority, now: Millis): Confirmed {
     return this.#confirmed(canonicalJson(authority), now);
   }
@@ -227,17 +241,20 @@ export class HaltLog {
         order.relayed !== undefined || this.#confirm(`resume ${names}`, signatures, at) || this.#thaws(order, signatures);
       if (enough) this.#resumed.set(names!, { scope, share, by: epoch });
     } else if (kind === 'follow') {
-      // To stop for one more takes anybody who may halt; to stop no longer for it takes what a resume takes.
+      // Any signer may start following a log. Stopping or switching needs as many confirmations as a resume.
       const { authority } = order;
       if (this.#followed === null || this.#confirm(`follow ${canonicalJson(authority ?? null)}`, signatures, at))
         this.#followed = authority === undefined ? null : { log: new HaltLog(authority, this.#crypto), here: new Map() };
     } else if (kind === 'operators' && this.#confirm(canonicalJson(order.authority!), signatures, at)) {
       this.#authority = order.authority!;
-      this.#confirming.clear(); // what others began has to be signed by those who may sign now
+      this.#confirming.clear(); // pending confirmations must be repeated by the new operators
     }
   }
 
-  /** What an order of the other machine, the last that its log took, means here: a halt, the end of one, or nothing. */
+  /**
+   * Translates the followed log's latest order into a local halt or resume. If it has no local effect, returns the relay order
+   * unchanged.
+   */
   #meant(order: HaltOrder): HaltOrder {
     const { log, here } = this.#followed!;
     const theirs = log.orders.at(-1)!;
@@ -258,7 +275,7 @@ export class HaltLog {
     return this.#followed !== null && [...this.#followed.here.values()].includes(halt);
   }
 
-  /** Answers whether enough people of different roles have confirmed it by now. */
+  /** Records confirmations of an action. Returns true once enough different roles have confirmed it. */
   #confirm(what: string, signatures: readonly HaltSignature[], at: Millis): boolean {
     const people = this.#confirming.get(what) ?? new Map<string, Person>();
     this.#confirming.set(what, people);
@@ -266,7 +283,10 @@ export class HaltLog {
     return this.#confirmed(what, at).roles.length >= this.#authority.resumeNeeds;
   }
 
-  /** Who froze thaws, also with a key that else only halts: it is one person's pause, not an emergency. A rule's freeze is nobody's. */
+  /**
+   * Whether this order is an operator lifting their own freeze. That needs no confirmations and works even with a halt-only key,
+   * because a freeze is a pause and not an emergency. It does not apply to a freeze that a rule ordered.
+   */
   #thaws({ names, by }: HaltOrder, signatures: readonly HaltSignature[]): boolean {
     const { level, by: frozenBy } = this.#halts.get(names!)!;
     if (frozenBy.startsWith('rule ')) return false;

@@ -1,7 +1,7 @@
 /**
- * Orders to halt, to resume, to take the next stage of a resume, and to change who may say so: their form and their signatures.
- * An order is signed with its epoch, so a copy of an old one says again what was said then and nothing else. What orders add up
- * to is in halt-log.ts.
+ * The format and signatures of halt orders, which halt a scope, resume it, advance a staged resume, or change the authorized
+ * operators. The signature covers the order's *epoch* (its position in the log), so an old order cannot be replayed.
+ * `halt-log.ts` derives the current state from the orders.
  */
 import { HALT_MODES, type HaltLevel } from './halt-levels.ts';
 import { canonicalJson, hex, type Millis, utf8 } from '../kernel/index.ts';
@@ -9,15 +9,24 @@ import type { Signer } from './keys.ts';
 
 export type { HaltLevel };
 
-/** What may go after a resume, in percent of what was halted. */
+/** The stages of a resume, as percentages of the halted work that may run. */
 export const RESUME_STAGES: readonly number[] = [10, 50, 100];
-/** How long a signed resume may wait to be written, and for the others who have to confirm it: they looked at the state of then. */
+/**
+ * How long a signed resume stays valid, both for being written and for awaiting other confirmations. It expires because the
+ * signer judged the state at that time.
+ */
 export const RESUME_LIFE: Millis = 15 * 60_000;
-/** What a halt may name. `run/12`, `agent/a17`, `venue/x`; `global` is everything that shares the record. */
+/**
+ * The kinds of scope that a halt can name, as in `run/12`, `agent/a17` or `venue/x`. The scope `global` covers everything that
+ * shares the log.
+ */
 export const HALT_SCOPES: readonly string[] = 'run sector cluster host agent strategy venue symbol client room mesh'.split(' ');
-/** A signer of this role halts and takes stages, and counts for no resume: a host that halts by rule. */
+/** A role that may halt and advance stages but does not count towards a resume. Hosts use it for rule-triggered halts. */
 export const HALTS_ONLY = 'halt';
-/** In place of a public key: every key may sign in this role. Only a cluster's log has it, where the database decides who can write. */
+/**
+ * A wildcard public key that lets any key sign in a role. Only a cluster's log uses it, because there the database controls write
+ * access.
+ */
 export const ANY_KEY: string = '0'.repeat(64);
 const TEXT_MAX = 1024;
 const SIGNERS_MAX = 64;
@@ -26,23 +35,28 @@ export type HaltOrder = {
   readonly epoch: number;
   /** `global`, `run/12`, `agent/a17`, `venue/x`. */
   readonly scope: string;
-  /** operators: from now on others may sign; takes what a resume takes. follow: the halts of another record hold here as well, or,
-   *  without `authority`, no longer; that takes what a resume takes. relay: the next order of that record. */
+  /**
+   * Besides halts, resumes and stages:
+   * - `operators` replaces the authorized signers. It needs as many confirmations as a resume.
+   * - `follow` applies the halts of another log here too. Without `authority` it stops following, which needs the same
+   * confirmations.
+   * - `relay` carries the next order of the followed log.
+   */
   readonly kind: 'halt' | 'resume' | 'stage' | 'operators' | 'follow' | 'relay';
-  /** Of a halt; null with the others. */
+  /** The level of a halt, or null for other kinds. */
   readonly level: HaltLevel | null;
-  /** Epoch of the halt that a resume or a stage is about; null with a halt. */
+  /** For a resume or a stage, the epoch of the halt that it refers to. Otherwise null. */
   readonly names: number | null;
-  /** Percent that may go: with a resume the first stage, with a stage the next one, with a halt 0. */
+  /** The percentage of work that may run after a resume or a stage. Otherwise 0. */
   readonly share: number;
   readonly by: string;
   readonly reason: string;
   readonly at: Millis;
-  /** The machine it was signed on; left out where that is not known. */
+  /** The machine on which it was signed, if known. */
   readonly from?: string;
-  /** Of `operators`; of `follow` who could sign there at first. */
+  /** For `operators`, the new signers. For `follow`, the initial signers of the followed log. */
   readonly authority?: HaltAuthority;
-  /** Of `relay`: as it was signed there. */
+  /** For `relay`, the other log's order with its original signatures. */
   readonly relayed?: SignedHaltOrder;
 };
 
@@ -60,7 +74,7 @@ export interface SignedHaltOrder {
 
 export type HaltAuthority = {
   readonly signers: readonly { readonly role: string; readonly publicKey: string }[];
-  /** m: people of different roles who end a halt. */
+  /** How many operators with different roles must confirm a resume. */
   readonly resumeNeeds: number;
 };
 
@@ -77,13 +91,13 @@ export function haltId(epoch: number): string {
   return `halt/${epoch}`;
 }
 
-/** The epoch that `halt/7` names; null when it is no name of a halt. */
+/** Parses the epoch from a halt id such as `halt/7`. Returns null if the text is not a halt id. */
 export function haltEpoch(word: string): number | null {
   const digits = /^halt\/([1-9]\d{0,14})$/.exec(word)?.[1];
   return digits === undefined ? null : Number(digits);
 }
 
-/** What keeps this from being an order at all; null: its form is sound. */
+/** Validates an order's fields. Returns the problem, or null if it is well-formed. */
 export function orderProblem({
   epoch,
   scope,
@@ -103,7 +117,8 @@ export function orderProblem({
     return 'a halt order needs an author, a reason and a scope such as global or run/12';
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
     return 'its epoch, time and share must be integers';
-  if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order'; // or it would end a halt in its name
+  // Otherwise a resume could pose as relayed and skip its confirmations.
+  if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order';
   if (kind === 'operators' || kind === 'follow' || kind === 'relay') {
     const plain = scope === 'global' && level === null && names === null && share === 0;
     if (!plain || (kind === 'operators' && authority === undefined))
@@ -118,7 +133,7 @@ export function orderProblem({
   return sound ? null : 'it is not a valid halt, resume or resume stage';
 }
 
-/** Why nobody could be held to these operators; null = they are sound. */
+/** Validates a set of operators, including that they can reach `resumeNeeds`. Returns the problem, or null. */
 export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): string | null {
   const formed = signers.every(({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey));
   if (!formed || signers.length > SIGNERS_MAX)
@@ -128,7 +143,7 @@ export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): strin
   return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${able}`;
 }
 
-/** The most people who can sign together, each as another role: a maximum matching. */
+/** The most operators who can sign together in distinct roles, computed as a maximum bipartite matching. */
 function peopleAtOnce(signers: HaltAuthority['signers']): number {
   const holder = new Map<string, string>();
   const seat = (person: string, tried: Set<string>): boolean =>
@@ -143,7 +158,7 @@ function peopleAtOnce(signers: HaltAuthority['signers']): number {
   return [...new Set(signers.map(({ publicKey }) => publicKey))].filter((person) => seat(person, new Set())).length;
 }
 
-/** These scopes and what they are part of: `agent/a/b` is a sub-agent of `agent/a`, so a halt of that one covers it. */
+/** Adds the ancestors of each scope. For example, `agent/a/b` is a sub-agent of `agent/a`, so a halt of `agent/a` covers it. */
 export function withAncestors(scopes: readonly string[]): readonly string[] {
   if (!scopes.some((scope) => scope.indexOf('/') !== scope.lastIndexOf('/'))) return scopes;
   const all = new Set(scopes);

@@ -1,25 +1,33 @@
 /**
- * The handshake of two hosts: X25519 for the secret, Ed25519 for who is there. A machine without input or output: bytes and time
- * go in, bytes and at last a session come out. Fresh keys are drawn by the runtime and handed in as a seed of 32 bytes.
+ * The mutually authenticated key exchange between two hosts, with X25519 for key agreement and Ed25519 for identity (after SIGMA,
+ * Krawczyk 2003, and ISO/IEC 9798-3). It is a state machine without I/O. The runtime supplies the bytes, the time and a random
+ * 32-byte seed, and finally gets a `Session`.
  *
- *   initiator                                        responder
- *      │ hello  versions, key id, whom, ephemeral, contracts ─▶│   nothing is believed yet
- *      │◀─ reply  version, key id, ephemeral, contracts, signature over hello and reply
- *      │ finish  signature over hello and reply, tag of the new session ─▶│
- *   session                                          session
+ *   initiator                                                          responder
+ *      │── hello: versions, key id, addressee, ephemeral key, contracts ──▶│   not yet authenticated
+ *      │◀─ reply: version, key id, ephemeral key, contracts, signature ────│
+ *      │── finish: signature, MAC under the new session ──────────────────▶│
  *
- * Both signatures cover both identities, both ephemeral keys, both lists of contracts and all versions, so that nobody can be
- * made to talk to somebody else, an older version or himself: reply and finish are signed in different meanings, and a peer with
- * our own key or ephemeral is refused. A replayed hello earns a reply that only its owner can finish. A wrong message changes
- * nothing: whoever can write on the line can delay a handshake, not end it. Sources: SIGMA (Krawczyk 2003), ISO/IEC 9798-3.
+ * Both signatures cover both identities, ephemeral keys, contract lists and version ranges, which prevents impersonation and
+ * downgrades. Reflection is prevented by signing reply and finish in different contexts, and by rejecting a peer with this host's
+ * own key or ephemeral key. Only the original sender can finish a replayed hello. An invalid message changes no state, so
+ * injected bytes can delay a handshake but not abort it.
  *
- *   hello   108 B: 0 u8 1 · 1 u8 version min · 2 u8 max · 3 u8 0 · 4 u64 time ms · 12 16 B key id · 28 16 B whom (SHA-256 of the
- *                  name, first half) · 44 32 B ephemeral · 76 32 B contracts
- *   reply   188 B: 0 u8 2 · 1 u8 version · 2 u8 version min · 3 u8 max · 4 u64 time ms · 12 16 B key id · 28 32 B SHA-256 of hello
- *                  · 60 32 B ephemeral · 92 32 B contracts · 124 64 B signature over SHA-256(hello || reply to here)
- *   finish  132 B: 0 u8 3 · 1 3 B 0 · 4 32 B SHA-256 of reply · 36 64 B signature over hello || reply · 100 32 B tag over
- *                  SHA-256(hello || reply || finish to here)
- *   keys    HKDF(X25519, SHA-256(hello || reply), "skein/session/1", 104) = initiator's, responder's, tag's key, 8 B session id
+ * Message layouts, as offset and field:
+ *
+ *   hello, 108 bytes
+ *     0 u8 type (1) · 1 u8 min version · 2 u8 max version · 3 u8 zero · 4 u64 time in ms · 12 key id (16 B)
+ *     28 first half of SHA-256(addressee's name) · 44 ephemeral key (32 B) · 76 hash of the contract list (32 B)
+ *   reply, 188 bytes
+ *     0 u8 type (2) · 1 u8 version · 2 u8 min version · 3 u8 max version · 4 u64 time in ms · 12 key id (16 B)
+ *     28 SHA-256(hello) · 60 ephemeral key (32 B) · 92 hash of the contract list (32 B)
+ *     124 signature (64 B) over SHA-256(hello || the preceding bytes)
+ *   finish, 132 bytes
+ *     0 u8 type (3) · 1 three zeros · 4 SHA-256(reply) · 36 signature (64 B) over hello || reply
+ *     100 MAC (32 B) over SHA-256(hello || reply || the preceding bytes)
+ *
+ * HKDF(X25519 secret, SHA-256(hello || reply), "skein/session/1") yields 104 bytes: the initiator's key, the responder's key, the
+ * key of the finish MAC, and an 8-byte session id.
  */
 import { assert, concat, equalBytes, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto, KeyPair } from './crypto.ts';
@@ -33,15 +41,15 @@ const REPLY_BYTES = 188;
 const REPLY_SIGNED_BYTES = 124;
 const FINISH_BYTES = 132;
 const FINISH_TAGGED_BYTES = 100;
-/** From hello to finish; longer means that a message was kept back. */
+/** The timeout from hello to finish. A slower handshake may have been delayed by an attacker. */
 export const HANDSHAKE_LIFE: Millis = 10_000;
 const INFO = utf8('skein/session/1');
-/** What this build speaks: frames of layout 2. */
+/** The protocol versions that this build supports. Version 2 uses frame layout 2. */
 export const PROTOCOL_VERSIONS: { readonly min: number; readonly max: number } = { min: 2, max: 2 };
 
 export interface HandshakeSelf {
   readonly crypto: Crypto;
-  /** Who is known. A peer without an active key is refused before anything is computed. */
+  /** The known keys. A peer without an active key is rejected before any cryptography is done. */
   readonly ring: KeyRing;
   /** This host's name and its current key. */
   readonly name: string;
@@ -68,7 +76,7 @@ interface Agreed {
   readonly peerKeyId: Uint8Array;
   readonly peerContracts: Uint8Array;
   readonly version: number;
-  /** Of 104 bytes: initiator's key, responder's key, tag's key, session id. */
+  /** 104 bytes: the initiator's key, the responder's key, the key of the finish MAC, and the session id. */
   readonly secrets: Uint8Array;
 }
 
@@ -87,7 +95,7 @@ export class Handshake {
     this.#began = now;
   }
 
-  /** Speaks first, to the host of that name. The seed is 32 fresh bytes, never used for anything else. */
+  /** Starts a handshake with the host named `peer`. `seed` must be 32 random bytes that are used for nothing else. */
   static initiate(
     self: HandshakeSelf,
     peer: string,
@@ -108,12 +116,15 @@ export class Handshake {
     return { handshake, hello };
   }
 
-  /** Answers one hello. */
+  /** Creates the responding side of one handshake. */
   static respond(self: HandshakeSelf, seed: Uint8Array, now: Millis): Handshake {
     return new Handshake(self, seed, now);
   }
 
-  /** The next message of the other side, whatever it is. A refusal leaves everything as it was; `send` may be sent again. */
+  /**
+   * Processes the peer's next message, which is untrusted. A refusal leaves the state unchanged. The returned `send` may be
+   * retransmitted.
+   */
   receive(bytes: Uint8Array, now: Millis): HandshakeStep {
     const phase = this.#phase;
     if (phase.at !== 'done' && now >= this.#began + HANDSHAKE_LIFE) {
@@ -131,7 +142,7 @@ export class Handshake {
     }
   }
 
-  /** The responder hears hello. */
+  /** Responder: handles the hello and builds the reply. */
   #hear(hello: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, key, name, contracts } = this.#self;
     if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return no('invalid', 'malformed handshake hello');
@@ -160,7 +171,7 @@ export class Handshake {
     return { ok: true, send: reply, session: null };
   }
 
-  /** The initiator hears reply. */
+  /** Initiator: handles the reply and builds the finish message. */
   #finish(hello: Uint8Array, peer: string, reply: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, ring, key } = this.#self;
     if (reply.length !== REPLY_BYTES || reply[0] !== 2) return no('invalid', `malformed handshake reply from ${peer}`);
@@ -190,7 +201,7 @@ export class Handshake {
     return { ok: true, send: finish, session: this.#done(agreed, 'initiator', now) };
   }
 
-  /** The responder hears finish. */
+  /** Responder: handles the finish message. */
   #accept(agreed: Agreed, finish: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, ring } = this.#self;
     const { hello, reply, peer, peerKeyId, secrets } = agreed;
@@ -208,7 +219,7 @@ export class Handshake {
     return { ok: true, send: null, session: this.#done(agreed, 'responder', now) };
   }
 
-  /** Who speaks, if that may be: known, a host, not ourselves, now. */
+  /** Identifies the sender of a message. It must be another host with an active key, and its timestamp must be recent. */
   #peer(
     id: Uint8Array,
     bytes: Uint8Array,
@@ -235,7 +246,7 @@ export class Handshake {
     return { peer };
   }
 
-  /** The highest version that both speak; null: none. */
+  /** The highest version that both hosts support, or null if there is none. */
   #common(min: number, max: number): number | null {
     const version = Math.min(this.#versions.max, max);
     return version >= Math.max(this.#versions.min, min) ? version : null;
@@ -279,7 +290,7 @@ export class Handshake {
   }
 }
 
-/** A host's name in 16 bytes. */
+/** Hashes a host's name to 16 bytes. */
 function whom(name: string, primitives: Crypto): Uint8Array {
   return primitives.hash(utf8(name)).slice(0, 16);
 }

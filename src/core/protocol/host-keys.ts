@@ -1,9 +1,10 @@
 /**
- * What one host holds: the keys of itself and its agents, which of them is current, and the records by which one follows the
- * other. Keeps no state of its own but the seed: which generation is current is read off the key ring, so a crash in the middle
- * of a rotation leaves nothing half done. Either the log has the record, or the same successor is proposed again.
+ * The signing keys of one host and its agents, and their rotation. All keys are derived from one seed, and the current generation
+ * is read from the key ring, which mirrors the membership log. So rotation is crash-safe: either the log has the rotation record,
+ * or the same successor is proposed again.
  *
- *   rotate ── record into the log ── KEY_ANNOUNCED ──▶ the successor signs      (the old key is verify-only from there on)
+ * After `rotate`, the caller appends the record to the log. The successor starts signing `KEY_ANNOUNCED` later, and the old key
+ * is verify-only from then on.
  */
 import { assert, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -21,10 +22,12 @@ export class HostKeys {
   readonly host: string;
   readonly #chain: KeyChain;
   readonly #ring: KeyRing;
-  /** Generations only grow: where the last search ended. */
+  /** The last known generation of each member. Generations only increase, so the search resumes from here. */
   readonly #generations: Map<string, number> = new Map();
 
-  /** `host`: `host:<realm>/<id>`. `seed`: 32 bytes, copied. The ring goes on being fed from the membership log. */
+  /**
+   * `host` is `host:<realm>/<id>`, and the 32-byte `seed` is copied. The caller keeps `ring` up to date from the membership log.
+   */
   constructor(host: string, seed: Uint8Array, ring: KeyRing, primitives: Crypto) {
     assert(host.startsWith('host:'), `"${host}" is not a valid host name`);
     this.host = host;
@@ -36,13 +39,13 @@ export class HostKeys {
     return this.#chain.key(member, this.#current(member, now));
   }
 
-  /** The current key began so long ago that its successor has to be announced; false for a member that was never admitted. */
+  /** Whether the current key is old enough that its successor must be announced. False for a member that was never admitted. */
   rotationDue(member: string, now: Millis): boolean {
     const from = this.#ring.activeSince(this.signer(member, now).id, now);
     return from !== null && now >= from + KEY_ROTATION - KEY_ANNOUNCED && this.#next(member, now) === null;
   }
 
-  /** The record for the membership log: the successor's key, signed by the current one and by itself. */
+  /** Creates the membership record that announces the successor key, signed by both the current key and the successor. */
   rotate(member: string, now: Millis): Rotation {
     const current = this.signer(member, now);
     if (this.#ring.keyAt(current.id, now)?.state !== 'active') {
@@ -56,7 +59,7 @@ export class HostKeys {
     return { ok: true, record: succeedKey({ member, from, until: from + KEY_LIFE_MAX, key }, current) };
   }
 
-  /** Whether somebody's signature is to be believed at that time; null: it is. */
+  /** Verifies any member's signature as of `at`. Returns null if it is valid. */
   verify(id: Uint8Array, context: SigningContext, bytes: Uint8Array, signature: Uint8Array, at: Millis): Refusal | null {
     return this.#ring.verify(id, context, bytes, signature, at);
   }
@@ -68,7 +71,7 @@ export class HostKeys {
   #current(member: string, now: Millis): number {
     assert(member === this.host || member.startsWith('agent:'), `${this.host} has no key for ${member}`);
     let generation = this.#generations.get(member) ?? 0;
-    // Past what signs no more (the next one then waits for its admission), and on to a successor whose time has come.
+    // Skip keys that have ended, even if the next one is not admitted yet, and keys whose successor has become active.
     while (ENDED.has(this.#stateOf(member, generation, now)) || BEGUN.has(this.#stateOf(member, generation + 1, now))) {
       generation += 1;
     }
@@ -76,7 +79,7 @@ export class HostKeys {
     return generation;
   }
 
-  /** The state of the announced successor; null: there is none. */
+  /** The state of the announced successor key, or null if there is none. */
   #next(member: string, now: Millis): KeyState | null {
     return this.#stateOf(member, this.#current(member, now) + 1, now);
   }

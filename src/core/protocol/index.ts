@@ -1,4 +1,7 @@
-/** What hosts say to each other and write down: envelopes, contracts, refusal reasons, ledger bytes. */
+/**
+ * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
+ * handshakes, halt orders, and ledger entries.
+ */
 export { completionText } from './completion.ts';
 export { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from './review-kinds.ts';
 export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.ts';

@@ -1,7 +1,7 @@
 /**
- * JSON Schema as data, for what has to look inside one: projection and the evolution checker. Bundling copies a schema so that
- * every reference reads `#/$defs/<key>` and each part can stand alone; what it cannot follow it names, and never guesses.
- * It checks nothing itself: that is the compiled checker of a contract.
+ * Structural helpers for JSON Schema, used by projection and the compatibility checker. `bundle` copies a schema so that every
+ * reference has the form `#/$defs/<key>`, and reports the references that it cannot resolve. This module does not validate
+ * documents.
  */
 
 export type JsonSchema = boolean | SchemaObject;
@@ -12,16 +12,19 @@ export interface SchemaObject {
 export interface Bundle {
   readonly root: JsonSchema;
   readonly defs: Readonly<Record<string, JsonSchema>>;
-  /** What makes the meaning of the schema uncertain here: remote and dynamic references, base URIs inside. Empty = all is known. */
+  /**
+   * Features that make the schema's meaning uncertain, such as remote or dynamic references and nested base URIs. Empty if there
+   * are none.
+   */
   readonly trouble: readonly string[];
-  /** Why it is no schema at all, so that no checker may be made of it; null = it is one. */
+  /** Why the schema is invalid and must not be compiled, or null if it is valid. */
   readonly malformed: string | null;
 }
 
-/** Far above what people write, far below what would exhaust the stack of anything that walks a schema. */
+/** Far deeper than any real schema, and shallow enough that recursive walks cannot overflow the stack. */
 const DEPTH_MAX = 200;
 
-/** Keywords whose value is one schema, an array of schemas, and a record of schemas. */
+/** Keywords whose value is one schema. The next lists have those with an array of schemas, a map of schemas, and definitions. */
 export const ONE: readonly string[] = [
   'items',
   'additionalProperties',
@@ -61,7 +64,10 @@ export function fieldsOf(schema: unknown): readonly string[] {
   return visit(schema, 3);
 }
 
-/** A copy of `schema` with each schema directly below it replaced. Older forms (`items: [..]`, `dependencies`) come out in the new words. */
+/**
+ * Copies `schema`, applying `map` to each direct subschema. Older forms (`items: [..]`, `dependencies`) are converted to their
+ * 2020-12 keywords.
+ */
 export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword: string) => JsonSchema): SchemaObject {
   const out: Record<string, unknown> = {};
   const set = (key: string, value: unknown): void => {
@@ -98,7 +104,7 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
   return out;
 }
 
-/** `schema` may be a TypeBox schema or a parsed file; it is not changed. */
+/** Copies a TypeBox schema or a parsed schema file, with all reference targets collected in `defs`. The input is not modified. */
 export function bundle(schema: unknown): Bundle {
   if (tooDeep(schema, 0)) return { root: true, defs: {}, trouble: [], malformed: `it is nested deeper than ${DEPTH_MAX}` };
   const source = JSON.parse(JSON.stringify(schema ?? true)) as JsonSchema;
@@ -127,7 +133,7 @@ export function bundle(schema: unknown): Bundle {
     if (key === undefined) {
       key = `d${keys.size}`;
       keys.set(target, key);
-      defs[key] = true; // known before it is copied: it may refer to itself
+      defs[key] = true; // a placeholder, because the target may refer to itself
       defs[key] = copy(target);
     }
     return { ...without(out, ['$id', '$anchor', '$dynamicAnchor', '$schema']), $ref: `#/$defs/${key}` };
@@ -152,19 +158,22 @@ export function bundle(schema: unknown): Bundle {
 
 const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '$dynamicRef', '$recursiveRef'];
 
-/** What is unevaluated where nothing else speaks of the same value is what is additional: the same documents, by a keyword that is understood. */
+/**
+ * Rewrites `unevaluated*` as `additionalProperties` or `items` if no combinator or reference applies to the same value. The
+ * meaning is the same, and the checker supports those keywords.
+ */
 function withoutNeighbours(schema: SchemaObject): SchemaObject {
   if (IN_PLACE.some((keyword) => schema[keyword] !== undefined)) return schema;
   const { unevaluatedProperties, unevaluatedItems, ...rest } = schema;
   const out: Record<string, unknown> = rest;
   if (unevaluatedProperties !== undefined) out['additionalProperties'] ??= unevaluatedProperties;
   if (unevaluatedItems === undefined) return out;
-  if (schema.contains !== undefined) return { ...out, unevaluatedItems }; // what it found is evaluated too
+  if (schema.contains !== undefined) return { ...out, unevaluatedItems }; // items that match `contains` count as evaluated
   out['items'] ??= unevaluatedItems;
   return out;
 }
 
-/** A keyword whose value has the wrong form, in words; null = none. Only what decides how documents are read. */
+/** Describes the first validation keyword whose value is malformed, or returns null. */
 export function shapeFault(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
     const [list, record] = [Array.isArray(value), isSchemaObject(value)];
@@ -199,7 +208,7 @@ export const NUMBERS: readonly string[] = ['minimum', 'maximum', 'exclusiveMinim
 const WORDS = ['pattern', 'format', '$ref', '$anchor', '$id'];
 const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object'];
 
-/** Does a reference come back to where it started while it speaks of one and the same value? A checker would never end. */
+/** Whether references form a cycle without descending into the value, which would make a validator loop forever. */
 function circular(root: JsonSchema, defs: Bundle['defs']): boolean {
   const done = new Set<JsonSchema>();
   const open = new Set<JsonSchema>();
@@ -226,7 +235,7 @@ function tooDeep(value: unknown, depth: number): boolean {
   return depth >= DEPTH_MAX || Object.values(value).some((each) => tooDeep(each, depth + 1));
 }
 
-/** A part of a bundle as a document of its own. */
+/** Turns a part of a bundle into a self-contained schema. */
 export function standalone(part: JsonSchema, defs: Bundle['defs']): SchemaObject {
   if (Object.keys(defs).length === 0) return typeof part === 'boolean' ? { allOf: [part] } : part;
   return typeof part === 'boolean' ? { allOf: [part], $defs: defs } : { ...part, $defs: defs };
@@ -244,7 +253,7 @@ function decode(token: string): string | null {
   }
 }
 
-/** Parts that other parts may name: by `$anchor`, or by an `$id` that is a plain name. */
+/** Collects the subschemas that a reference can name by `$anchor` or `$id`. */
 function namedParts(source: JsonSchema, trouble: Set<string>): Map<string, JsonSchema> {
   const names = new Map<string, JsonSchema>();
   const visit = (part: JsonSchema, top: boolean): void => {

@@ -1,22 +1,22 @@
 /**
- * Which key spoke for whom, and when, as a ledger tells it: entries of kind `membership` in their order. What they say is folded by
- * the same key ring that hosts use, so nobody has to believe whoever wrote the log about it; whom it trusted to begin with, and
- * when a realm that it joined later took a record, it can only state.
+ * Reconstructs which key belonged to which member, and when, from a ledger's `membership` entries. The entries are verified by
+ * the same `KeyRing` that hosts use, so the ledger's writer need not be trusted. The exceptions are the initial authorities and
+ * the original times of records from a realm that the host joined later, which the ledger can only assert.
  */
 import { fromHex, fromUtf8, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
 import { type KeyRow, KeyRing } from './key-ring.ts';
 
 /**
- * The body of an entry of kind `membership`; bytes are lower-case hexadecimal. `at`: since when it counts, where that was before the
- * entry: who joins late is told of keys that have ended, and they were good in their time.
+ * The body of a `membership` entry. Bytes are in lower-case hexadecimal. `at` is the time from which it applies, if that precedes
+ * the entry: a host that joins late learns of keys that were valid earlier.
  */
 export type KeyFact =
-  /** Trusted from the configuration. */
+  /** An authority that the configuration trusts. */
   | { readonly authority: string; readonly publicKey: string; readonly at?: Millis }
   /** A key was admitted, succeeded or revoked: the signed record (`membership.ts`). */
   | { readonly record: string; readonly at?: Millis }
-  /** The line of the key that signs this log's checkpoints from here on. */
+  /** The verifier key (see `noteKey`) that signs this log's checkpoints from here on. */
   | { readonly checkpoints: string };
 
 export class KeyHistory {
@@ -26,10 +26,10 @@ export class KeyHistory {
     this.#ring = new KeyRing([], primitives);
   }
 
-  /** The line of the key that signs the log's checkpoints from here on; null while it is the first one. */
+  /** The verifier key that currently signs the log's checkpoints, or null if it is still the initial one. */
   checkpoints: string | null = null;
 
-  /** Takes the next entry, written at that time. Answers why it does not hold, null when it does. */
+  /** Applies the next entry, which was written at `at`. Returns why it is invalid, or null. */
   next(body: Uint8Array, at: Millis): string | null {
     const fact = factOf(body);
     if (fact === null) return 'it is not a key record';
@@ -48,7 +48,7 @@ export class KeyHistory {
     return this.#ring.apply(bytes, since)?.detail ?? null;
   }
 
-  /** Every key that was ever in it, in the order in which they came. */
+  /** Every key that the ledger has recorded, oldest first. */
   keys(): readonly KeyRow[] {
     return this.#ring.list();
   }

@@ -1,13 +1,15 @@
 /**
- * The key ring: who may sign, when. A fold over membership records in the order of their log, so every host that read the same
- * log has the same ring, and a log read up to an entry answers what was true then. Keeps public keys only.
+ * The key ring, which tracks the public keys that may sign for each member at any time. It is built by applying the membership
+ * log's records in order, so hosts that have read the same log have the same ring. The key states follow NIST SP 800-57 part 1,
+ * section 5.3.4:
  *
- *   admitted ──▶ pending ──from──▶ active ──successor's from, or until──▶ verify-only        revoked, from any of them, for ever
+ *   admitted ──▶ pending ──`from`──▶ active ──successor's `from`, or `until`──▶ verify-only
  *
- * verify-only is kept for ever, for old entries of a ledger. What is said *now* under such a key is accepted for an overlap only,
- * because a message may live as long as its ttl: signed before the change, it is not lost to it.
- * Times of the log are times of its entries, never a time that a signer claims: a stolen key can claim any.
- * Source: NIST SP 800-57 part 1, 5.3.4 (states).
+ * A key in any state can be revoked permanently. Verify-only keys are kept forever, to verify old ledger entries. Messages under
+ * such a key are accepted only during an overlap period, so that those signed just before a rotation are not lost.
+ *
+ * A record takes effect no earlier than its log entry, whatever time the signer claims, because a stolen key could claim any
+ * time.
  */
 import { assert, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -15,22 +17,22 @@ import { keyIdOf, keyText, type SigningContext, verifyIn } from './keys.ts';
 import { type Membership, membershipSigner, newKeyId, readMembership } from './membership.ts';
 import type { Refusal } from './refusal.ts';
 
-/** How far two clocks of a fleet may differ. */
+/** The tolerated clock skew between two hosts. */
 export const SKEW: Millis = 2000;
 const DAY: Millis = 24 * 60 * 60 * 1000;
-/** A message lives a day at most (the default of a contract's ttlMax). */
+/** The longest lifetime of a message, which is the default of a contract's `ttlMax`. */
 export const TTL_MAX: Millis = DAY;
 /** How long messages under a key that is no longer active are accepted. */
 export const KEY_OVERLAP: Millis = TTL_MAX + 60 * 60 * 1000;
-/** After it a key is due to be succeeded. */
+/** The age at which a key is due for rotation. */
 export const KEY_ROTATION: Millis = 30 * DAY;
-/** How long a key may be active at all: a host that was off for a week when its rotation was due still has its name. */
+/** The longest time that a key may be active. The extra week lets a host rotate late if it was offline. */
 export const KEY_LIFE_MAX: Millis = KEY_ROTATION + 7 * DAY;
-/** A new key is announced so long before it signs: by then every host has read the log. */
+/** How long a new key is announced before it signs, so that every host has read the record by then. */
 export const KEY_ANNOUNCED: Millis = 60 * 60 * 1000;
 
 const NEVER: Millis = Number.MAX_SAFE_INTEGER;
-const KEYS_MAX = 1_048_576; // 30,000 agents with a new key every month for close to three years
+const KEYS_MAX = 1_048_576; // enough for 30,000 agents that rotate monthly for almost three years
 
 export type KeyState = 'pending' | 'active' | 'verify-only' | 'revoked';
 
@@ -39,16 +41,16 @@ export interface Authority {
   readonly publicKey: Uint8Array;
 }
 
-/** One key of a ring, for people and for proofs. */
+/** A description of one key in a ring, for display and auditing. */
 export interface KeyRow {
   readonly member: string;
   /** 32 hexadecimal digits. */
   readonly id: string;
   readonly authority: boolean;
   readonly from: Millis;
-  /** Exclusive; null: for ever. */
+  /** Exclusive, or null if the key never expires. */
   readonly until: Millis | null;
-  /** Nothing that it signed from then on counts; null: it was not revoked. */
+  /** Signatures from this time on are invalid. Null if the key was not revoked. */
   readonly revokedFrom: Millis | null;
 }
 
@@ -56,7 +58,7 @@ interface Entry {
   readonly member: string;
   readonly publicKey: Uint8Array;
   readonly from: Millis;
-  /** Exclusive; brought forward by a successor. */
+  /** Exclusive. It moves earlier when a successor is announced. */
   until: Millis;
   revokedFrom: Millis;
   succeeded: boolean;
@@ -67,10 +69,13 @@ export class KeyRing {
   readonly #crypto: Crypto;
   readonly #overlap: Millis;
   readonly #entries: Map<string, Entry> = new Map();
-  /** All keys of each member of which one was revoked. */
+  /** All keys of each member that has had a key revoked. */
   readonly #suspects = new Map<string, Entry[]>();
 
-  /** `authorities`: trusted from the configuration; only they admit members. `overlap` at least the longest ttl and the skew. */
+  /**
+   * `authorities` are the configured roots of trust, which alone can admit members. `overlap` must be at least the longest TTL
+   * plus the clock skew.
+   */
   constructor(authorities: readonly Authority[], primitives: Crypto, overlap: Millis = KEY_OVERLAP) {
     assert(overlap >= TTL_MAX + SKEW, `an overlap of ${overlap} ms loses messages: at least ${TTL_MAX + SKEW} ms, ttl and skew`);
     this.#crypto = primitives;
@@ -78,7 +83,7 @@ export class KeyRing {
     for (const authority of authorities) this.trust(authority, 0);
   }
 
-  /** One more authority of the configuration, from then on. */
+  /** Adds a configured authority, trusted from `from` on. */
   trust({ name, publicKey }: Authority, from: Millis): void {
     const id = keyText(keyIdOf(publicKey, this.#crypto));
     if (this.#entries.has(id)) return;
@@ -93,7 +98,7 @@ export class KeyRing {
     });
   }
 
-  /** In the order in which they came. */
+  /** All keys, oldest first. */
   list(): readonly KeyRow[] {
     return [...this.#entries].map(([id, { member, authority, from, until, revokedFrom }]) => ({
       member,
@@ -105,7 +110,10 @@ export class KeyRing {
     }));
   }
 
-  /** Reads the next record of the log, of an entry with this time. Null: it holds from now on. The ring is unchanged by a refusal. */
+  /**
+   * Applies the next record of the log, whose entry has the time `at`. Returns null on success. A refusal leaves the ring
+   * unchanged.
+   */
   apply(bytes: Uint8Array, at: Millis): Refusal | null {
     const signerId = membershipSigner(bytes);
     if (signerId === null) return { reason: 'invalid', detail: `malformed membership record (${bytes.length} bytes)` };
@@ -127,9 +135,9 @@ export class KeyRing {
       if (!signer.authority && (signer.member !== member || entry.authority)) {
         return no('denied', `${signer.member} may not revoke a key of ${member}`);
       }
-      const since = signer.authority ? from : Math.max(from, at); // nobody disowns what it has said itself
+      const since = signer.authority ? from : Math.max(from, at); // only an authority may backdate a revocation
       if (entry.revokedFrom <= since) return no('duplicate', `key ${keyText(record.about)} of ${member} is already revoked`);
-      entry.revokedFrom = since; // an earlier time only: a revocation is never taken back
+      entry.revokedFrom = since; // a revocation can only move earlier
       if (!this.#suspects.has(member))
         this.#suspects.set(
           member,
@@ -140,7 +148,7 @@ export class KeyRing {
     const id = keyText(newKeyId(record, this.#crypto));
     if (this.#entries.has(id)) return no('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
     if (this.#entries.size >= KEYS_MAX) return no('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
-    const start = Math.max(from, at); // what is not in the log yet has not begun
+    const start = Math.max(from, at); // a key cannot become active before it is logged
     if (until <= start || until - start > KEY_LIFE_MAX) {
       return no('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);
     }
@@ -167,7 +175,7 @@ export class KeyRing {
     return null;
   }
 
-  /** What the key was at that time; null where the log up to here does not know it. */
+  /** The key's owner and its state at `time`, or null if the key is unknown. */
   keyAt(
     id: Uint8Array,
     time: Millis,
@@ -176,7 +184,7 @@ export class KeyRing {
     return entry === undefined ? null : { member: entry.member, publicKey: entry.publicKey.slice(), state: stateOf(entry, time) };
   }
 
-  /** When a key that is active at that time began; null: it is not active then. */
+  /** When the key became active, or null if it is not active at `time`. */
   activeSince(id: Uint8Array, time: Millis): Millis | null {
     const entry = this.#entries.get(keyText(id));
     return entry !== undefined && stateOf(entry, time) === 'active' ? entry.from : null;
@@ -186,37 +194,37 @@ export class KeyRing {
     return this.#entries.get(keyText(id))?.member ?? null;
   }
 
-  /** By its id as text: one look, cheap enough for every message. */
+  /** Whether the key with this hexadecimal id is revoked at `at`. It is one lookup, cheap enough for every message. */
   isRevoked(id: string, at: Millis): boolean {
     return at >= (this.#entries.get(id)?.revokedFrom ?? NEVER);
   }
 
-  /** Whether any key was revoked: until then nobody is out. */
+  /** Whether any key has been revoked. If not, `isOut` is false for every member. */
   get hasRevoked(): boolean {
     return this.#suspects.size > 0;
   }
 
-  /** A key of it was revoked, and no other one counts at that time. */
+  /** Whether the member is locked out: one of its keys was revoked, and none of the others is still accepted at `at`. */
   isOut(member: string, at: Millis): boolean {
     return this.#suspects.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) === true;
   }
 
-  /** Whether the key may begin something new at that time: active, give or take `SKEW`, because its holder's clock may be another. */
+  /** Whether the key may start something new, such as a session. It must be active, with a tolerance of `SKEW`. */
   isActive(id: Uint8Array, at: Millis): boolean {
     const entry = this.#entries.get(keyText(id));
     return entry !== undefined && stateOf(entry, at) !== 'revoked' && at >= entry.from - SKEW && at < entry.until + SKEW;
   }
 
   /**
-   * Whether what comes under this key may be believed at that time; null: it may. Pending keys count from `SKEW` before their
-   * time on, because the signer's clock may be ahead; verify-only ones until the overlap has passed.
+   * Returns null if messages under this key are accepted at `at`. A pending key is accepted `SKEW` early, because the signer's
+   * clock may be ahead. A verify-only key is accepted until the overlap ends.
    */
   accepts(id: Uint8Array, at: Millis): Refusal | null {
     const entry = this.#entries.get(keyText(id));
     return entry === undefined ? no('bad-signature', `key ${keyText(id)} is unknown`) : this.#refuses(entry, id, at);
   }
 
-  /** `accepts`, and then the signature itself: 64 bytes over `bytes` in this meaning. Never throws. */
+  /** Checks `accepts`, and then verifies the 64-byte signature over `bytes` in this context. Never throws. */
   verify(id: Uint8Array, context: SigningContext, bytes: Uint8Array, signature: Uint8Array, at: Millis): Refusal | null {
     const entry = this.#entries.get(keyText(id));
     if (entry === undefined) return no('bad-signature', `key ${keyText(id)} is unknown`);

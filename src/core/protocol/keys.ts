@@ -1,15 +1,14 @@
 /**
- * Keys of hosts and agents: how they follow from the one seed of a host, how they are named, and what a signature covers.
- * Never stores a seed and never draws one; the runtime hands it in. Agent keys are derived when they are first needed, because
- * a host has thousands of agents and few of them sign themselves.
+ * Key derivation, key ids and signatures for hosts and agents. All of a host's keys are derived from one seed, which the runtime
+ * supplies. Agent keys are derived on first use, because few of a host's thousands of agents ever sign.
  *
  *   key        = Ed25519(HKDF(seed, "skein/key/1", u32 generation || name of host or agent, 32))
  *   key id     = first 16 bytes of SHA-256(public key)
  *   signature  = Ed25519(secret, "skein/<context>/1" || 0x00 || SHA-256(bytes))
  *
- * The context keeps a signature from meaning something else: what was signed as a frame is no certificate. Hashing first makes
- * a frame of 1 MiB cost one SHA-256 instead of two SHA-512; whoever finds two inputs with one SHA-256 breaks the ledger as well.
- * Sources: RFC 8032, RFC 5869.
+ * The context provides domain separation, so a frame's signature is not valid for a certificate. Pre-hashing makes a 1 MiB frame
+ * cost one SHA-256 pass instead of two SHA-512 passes, and the ledger already relies on SHA-256 being collision-resistant. See
+ * RFC 8032 and RFC 5869.
  */
 import { assert, concat, hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -17,22 +16,22 @@ import type { Crypto } from './crypto.ts';
 export const KEY_ID_BYTES: number = 16;
 export const SIGNATURE_BYTES: number = 64;
 const SEED_BYTES = 32;
-const KEYS_MAX = 65_536; // 30,000 agents of one host, each with its current and its next key; a dropped one is derived again
+const KEYS_MAX = 65_536; // cache size: the current and next keys of 30,000 agents; an evicted key is derived again
 const NAME_BYTES_MAX = 255; // one length byte in certificates and membership records
 
 const SALT = utf8('skein/key/1');
 
-/** Who can sign, without showing what with. */
+/** A signing key that does not expose its secret. */
 export interface Signer {
   /** 16 bytes. */
   readonly id: Uint8Array;
   /** 32 bytes. */
   readonly publicKey: Uint8Array;
-  /** 64 bytes over `bytes` in one meaning. */
+  /** Returns the 64-byte signature over `bytes` in this context. */
   sign(context: SigningContext, bytes: Uint8Array): Uint8Array;
 }
 
-/** What a signature is about; part of what is signed. */
+/** The purpose of a signature. It is included in the signed bytes. */
 export type SigningContext =
   | 'frame'
   | 'message'
@@ -46,7 +45,10 @@ export type SigningContext =
   | 'halt-order'
   | 'halt-lease';
 
-/** `agent:<realm>/<path>`, `host:<realm>/<host>`, `operator:<realm>/<name>`: 255 printable ASCII characters at most, no blank. */
+/**
+ * Whether `name` is `agent:<realm>/<path>`, `host:<realm>/<host>` or `operator:<realm>/<name>`, with at most 255 printable ASCII
+ * characters and no spaces.
+ */
 export function isPrincipal(name: string): boolean {
   return name.length <= NAME_BYTES_MAX && /^(?:agent|host|operator):[\x21-\x7e]+$/.test(name);
 }
@@ -56,7 +58,7 @@ export function keyIdOf(publicKey: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.hash(publicKey).slice(0, KEY_ID_BYTES);
 }
 
-/** Signs with the key of a seed of 32 bytes, until it is wiped. */
+/** A signer for the key of a 32-byte seed. It works until `wipe` is called. */
 export class SeedSigner implements Signer {
   readonly id: Uint8Array;
   readonly publicKey: Uint8Array;
@@ -83,7 +85,7 @@ export class SeedSigner implements Signer {
   }
 }
 
-/** Never throws, whatever the bytes. Whether the key may speak is the key ring's question, not this one's. */
+/** Verifies a signature in a context. It does not check that the key is authorized, which `KeyRing` does. Never throws. */
 export function verifyIn(
   context: SigningContext,
   bytes: Uint8Array,
@@ -102,14 +104,14 @@ function covered(context: SigningContext, bytes: Uint8Array, primitives: Crypto)
   return concat(prefix, primitives.hash(bytes));
 }
 
-/** All keys that follow from one seed. A generation is one rotation of one member. */
+/** Derives and caches all keys of one seed. A member's generation increases with each rotation. */
 export class KeyChain {
   readonly #crypto: Crypto;
   readonly #seed: Uint8Array;
   readonly #keys: Map<string, SeedSigner> = new Map();
   #wiped = false;
 
-  /** `seed`: 32 bytes, copied. */
+  /** The 32-byte `seed` is copied. */
   constructor(seed: Uint8Array, primitives: Crypto) {
     assert(seed.length === SEED_BYTES, `a host's seed has ${SEED_BYTES} bytes, not ${seed.length}`);
     this.#crypto = primitives;
@@ -136,7 +138,7 @@ export class KeyChain {
     return key;
   }
 
-  /** Overwrites seed and secrets. JavaScript may have moved copies of them: this shortens their life, it does not end it. */
+  /** Overwrites the seed and the secret keys. This is best effort, because the garbage collector may have left copies. */
   wipe(): void {
     this.#wiped = true;
     this.#seed.fill(0);
@@ -145,7 +147,7 @@ export class KeyChain {
   }
 }
 
-/** A key id as text, for maps and messages to people: 32 hexadecimal digits. */
+/** Formats a key id as 32 hexadecimal digits. */
 export function keyText(id: Uint8Array): string {
   return hex(id);
 }

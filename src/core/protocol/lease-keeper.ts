@@ -1,34 +1,32 @@
 /**
- * The permission lease of a host. It asks what the halt record says, and the answer counts from the moment of the question, by its own
- * monotonic clock alone: on one machine every look at the record's file is such a question. Across machines the holder also says twice
- * a second what it has read; whose clock is good takes that from the air, whose clock is not cannot tell how old such a word is, and
- * goes on asking. Either way a lease ends two seconds after the record had been read, on any network.
+ * Tracks a host's permission lease, the time until which it may start effects without checking the halt log again. A lease always
+ * ends at most two seconds after the log was read, whatever the network does. The class does no I/O. There are two ways to renew:
  *
- *   holder ──read at T──▶ everybody     until = T + 2 s, by a clock that states a bound of at most 250 ms; the bound is taken off
- *   host   ──asked at M──▶ holder ──▶ answer   until = M + 2 s, by its monotonic clock alone
- *
- * Pure: times come in, the question to send goes out.
+ * - By request. The host asks the *issuer*, which keeps the halt log. The lease runs for two seconds from when the request was
+ * sent, on the host's monotonic clock. On a single machine, each read of the log file counts as a request.
+ * - By broadcast. The issuer announces twice a second when it last read the log. The lease runs for two seconds from that time,
+ * minus the host's clock error bound. A host whose bound exceeds 250 ms cannot tell an announcement's age, and must use requests.
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 
 export interface PermissionLease {
-  /** On the clock of the host that holds it. */
+  /** On the monotonic clock of the host that holds the lease. */
   readonly until: MonotonicMillis;
-  /** The last epoch its issuer had read: a holder that knows less has missed a halt. */
+  /** The latest halt epoch that the issuer had read. A host at a lower epoch has missed an order. */
   readonly epoch: number;
 }
 
 export const LEASE_LIFE: Millis = 2000;
 export const LEASE_PERIOD: Millis = 500;
-/** A stated clock bound above this makes a host ask. */
+/** A host whose clock error bound exceeds this must renew by request. */
 export const CLOCK_BOUND_MAX: Millis = 250;
-const QUESTIONS_MAX = 8; // unanswered ones that are remembered: four seconds of them, twice the life of what they bring
+const QUESTIONS_MAX = 8; // unanswered requests to remember: four seconds' worth, twice the lease's lifetime
 
-/** What the holder says, to everybody or as an answer. Signed by its key where it is sent. */
+/** The issuer's broadcast or reply. It is signed with the issuer's key when it is sent over a network. */
 export interface LeaseWord {
-  /** By the holder's clock, when it had read the record. */
+  /** When the issuer read the log, on the issuer's clock. */
   readonly readAt: Millis;
-  /** The last epoch that it had read. */
+  /** The latest epoch that the issuer had read. */
   readonly epoch: number;
 }
 
@@ -42,12 +40,15 @@ export class LeaseKeeper {
     return this.#lease;
   }
 
-  /** The number of a question that is due now; null = none is: this clock is good enough, or it asked a moment ago. */
+  /**
+   * Returns the number of a new request if one is due. Returns null if the clock is accurate enough for broadcasts, or the last
+   * request was recent.
+   */
   ask(boundMs: Millis, monotonic: MonotonicMillis): number | null {
     return boundMs <= CLOCK_BOUND_MAX || monotonic - this.#askedAt < LEASE_PERIOD ? null : this.question(monotonic);
   }
 
-  /** Asked now, whatever the clock is worth. */
+  /** Starts a request unconditionally and returns its number. */
   question(monotonic: MonotonicMillis): number {
     this.#askedAt = monotonic;
     this.#question += 1;
@@ -58,18 +59,18 @@ export class LeaseKeeper {
 
   answered(question: number, { epoch }: Pick<LeaseWord, 'epoch'>): void {
     const asked = this.#asked.get(question);
-    if (asked === undefined) return; // given up, or never asked
+    if (asked === undefined) return; // an evicted or unknown request
     this.#asked.delete(question);
     this.#grant(asked + LEASE_LIFE, epoch);
   }
 
-  /** `now` is this host's clock, which is wrong by at most `boundMs` against the holder's. */
+  /** Renews the lease from a broadcast. `now` is this host's clock, which differs from the issuer's by at most `boundMs`. */
   heard({ readAt, epoch }: LeaseWord, boundMs: Millis, now: Millis, monotonic: MonotonicMillis): void {
     if (boundMs > CLOCK_BOUND_MAX) return;
     this.#grant(monotonic + Math.min(LEASE_LIFE, readAt + LEASE_LIFE - boundMs - now), epoch);
   }
 
-  /** Words may overtake each other: the one that lasts longest and the one that knows most count, each for what it says. */
+  /** Grants can arrive out of order, so keep the latest expiry and the highest epoch independently. */
   #grant(until: MonotonicMillis, epoch: number): void {
     this.#lease = { until: Math.max(until, this.#lease?.until ?? 0), epoch: Math.max(epoch, this.#lease?.epoch ?? 0) };
   }

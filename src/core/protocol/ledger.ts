@@ -1,22 +1,37 @@
 /**
- * The bytes a ledger commits to. leaf = SHA-256(0x00 || header || SHA-256(body)); the header is fixed-width, integers only;
- * the body is the exact bytes as written and lives beside the log, so that it can be erased while proofs survive.
- * The leaves are those of a Merkle log (structures/merkle); each entry keeps the inner nodes that it completes, so that any
- * proof is O(log n) reads of entries. Hashing itself is handed in: the same layout serves the simulation and the commit thread.
+ * The binary format of ledger entries, which are the leaves of a Merkle log (`structures/merkle.ts`):
  *
- * header, 96 bytes, big endian:
- *   0 u8 layout version (1) · 1 u8 kind · 2 u16 zero · 4 u32 body length
- *   8 u64 index in this log · 16 u64 host time ms · 24 u64 commit sequence · 32 u32 incarnation · 36 u32 zero
- *   40 16 B entry id · 56 16 B causation id (zeros: none) · 72 6 B host · 78 2 B zero · 80 16 B first half of SHA-256(realm)
+ *   leaf = SHA-256(0x00 || header || SHA-256(body))
+ *
+ * The body is stored separately, so it can be erased without invalidating proofs. Each entry also stores the inner nodes that it
+ * completes, so any proof needs O(log n) reads. The caller supplies the hash function.
+ *
+ * The header has 96 bytes and is big-endian:
+ *
+ *   offset  size  field
+ *   0       1     layout version (1)
+ *   1       1     kind
+ *   2       2     zero
+ *   4       4     body length
+ *   8       8     index in this log
+ *   16      8     host time in ms
+ *   24      8     commit sequence number
+ *   32      4     incarnation
+ *   36      4     zero
+ *   40      16    entry id
+ *   56      16    causation id, or zeros for none
+ *   72      6     host id
+ *   78      2     zero
+ *   80      16    first half of SHA-256(realm)
  */
 import { assert, concat, fromHex, fromUtf8, hex, type Millis } from '../kernel/index.ts';
 import type { ReadMerkleNode } from '../structures/index.ts';
 
 export const LEDGER_HEADER_BYTES: number = 96;
 export const LEDGER_HASH_BYTES: number = 32;
-export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024; // one frame
+export const LEDGER_BODY_BYTES_MAX: number = 1024 * 1024; // the size of one frame
 
-/** What kind of fact an entry states. Numbers are on disk: append only, never reuse. */
+/** The kinds of entry. The numbers are stored on disk, so never change or reuse one. */
 export const LEDGER_KINDS = {
   'host.started': 1,
   'host.stopped': 2,
@@ -54,7 +69,7 @@ export interface LedgerHeader {
 
 export type Hash = (bytes: Uint8Array) => Uint8Array;
 
-/** Throws `InvariantError` for a number that does not fit its field: it would wrap silently and be proved for ever. */
+/** Throws `InvariantError` if a number does not fit its field, because it would otherwise wrap silently in a permanent record. */
 export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   const bytes = new Uint8Array(LEDGER_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
@@ -66,10 +81,10 @@ export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   return bytes;
 }
 
-/** What all headers of one opening of one host have in common. */
+/** The header fields that are the same for all entries of one host incarnation. */
 export type LedgerOpening = Pick<LedgerHeader, 'incarnation' | 'host' | 'realmHash'>;
 
-/** What differs from entry to entry. */
+/** The header fields that differ between entries. */
 export interface LedgerFact {
   /** As in `LEDGER_KINDS`. */
   readonly kind: number;
@@ -102,7 +117,9 @@ function writeFact(bytes: Uint8Array, view: DataView, fact: LedgerFact, bodyLeng
   bytes.set(fact.ids, 40);
 }
 
-/** Writes the headers of one opening where they are many, each over the one before. */
+/**
+ * Encodes many headers of one incarnation without allocating. Each `write` overwrites the buffer that the previous one returned.
+ */
 export class LedgerWriter {
   readonly #header = new Uint8Array(LEDGER_HEADER_BYTES);
   readonly #view: DataView = new DataView(this.#header.buffer);
@@ -122,12 +139,12 @@ const KIND_NAMES: ReadonlyMap<number, LedgerKind> = new Map(
 );
 const NO_ID = '0'.repeat(32);
 
-/** As in `LEDGER_KINDS`, without decoding the rest. */
+/** Reads a header's kind number (see `LEDGER_KINDS`) without decoding the rest. */
 export function ledgerKindOf(header: Uint8Array, at = 0): number {
   return header[at + 1] ?? 0;
 }
 
-/** Null for bytes that are no header of this layout. */
+/** Returns null if the bytes are not a valid header. */
 export function decodeLedgerHeader(bytes: Uint8Array): LedgerHeader | null {
   const kind = KIND_NAMES.get(ledgerKindOf(bytes));
   if (bytes.length !== LEDGER_HEADER_BYTES || bytes[0] !== 1 || kind === undefined) return null;
@@ -147,14 +164,14 @@ export function decodeLedgerHeader(bytes: Uint8Array): LedgerHeader | null {
   };
 }
 
-/** Without a bigint for each number. */
+/** Writes a 64-bit integer without allocating a bigint. */
 function setUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at, Math.floor(value / 0x1_0000_0000));
   view.setUint32(at + 4, value % 0x1_0000_0000);
 }
 
 function field(name: string, value: number, max: number): void {
-  if (Number.isInteger(value) && value >= 0 && value <= max) return; // before the words are made: this is asked four times an entry
+  if (Number.isInteger(value) && value >= 0 && value <= max) return; // hot path: return before the message is built
   assert(false, `a ledger header cannot hold the ${name} ${value}: 0..${max}`);
 }
 
@@ -166,17 +183,17 @@ function idBytes(text: string, length: number): Uint8Array {
 
 const LEAF_PREFIX = new Uint8Array([0x00]);
 export const LEDGER_LEAF_BYTES: number = 1 + LEDGER_HEADER_BYTES + LEDGER_HASH_BYTES;
-const scratch = new Uint8Array(LEDGER_LEAF_BYTES); // the prefix is its first byte
-const CHAIN_PREFIX = new Uint8Array([0x02]); // 0x01 is an inner node of the Merkle log over the same leaves
+const scratch = new Uint8Array(LEDGER_LEAF_BYTES); // its first byte stays 0, the leaf prefix
+const CHAIN_PREFIX = new Uint8Array([0x02]); // 0x01 is taken by the Merkle log's inner nodes
 
 export function ledgerLeaf(header: Uint8Array, body: Uint8Array, hash: Hash): Uint8Array {
   return ledgerLeafOfHash(header, hash(body), hash);
 }
 
-/** What the leaves of many entries are the hashes of, `LEDGER_LEAF_BYTES` each; headers and body hashes one after the other. */
+/** Builds the inputs of the leaf hashes for a batch, `LEDGER_LEAF_BYTES` each, from concatenated headers and body hashes. */
 export function ledgerLeafInputs(headers: Uint8Array, bodyHashes: Uint8Array): Uint8Array {
   const count = headers.length / LEDGER_HEADER_BYTES;
-  const inputs = new Uint8Array(count * LEDGER_LEAF_BYTES); // each begins with the prefix, which is 0
+  const inputs = new Uint8Array(count * LEDGER_LEAF_BYTES); // zero-filled, so each row already starts with the leaf prefix
   for (let i = 0; i < count; i++) {
     const at = i * LEDGER_LEAF_BYTES + 1;
     inputs.set(headers.subarray(i * LEDGER_HEADER_BYTES, (i + 1) * LEDGER_HEADER_BYTES), at);
@@ -185,17 +202,19 @@ export function ledgerLeafInputs(headers: Uint8Array, bodyHashes: Uint8Array): U
   return inputs;
 }
 
-/** The same leaf from the hash of the body, which outlives an erased body. */
+/** Computes a leaf from the body's hash, which is kept when the body is erased. */
 export function ledgerLeafOfHash(header: Uint8Array, bodyHash: Uint8Array, hash: Hash): Uint8Array {
   if (header.length !== LEDGER_HEADER_BYTES || bodyHash.length !== LEDGER_HASH_BYTES)
-    return hash(concat(LEAF_PREFIX, header, bodyHash)); // damaged: it only has to come out different
+    return hash(concat(LEAF_PREFIX, header, bodyHash)); // a damaged entry; its hash only has to mismatch
   scratch.set(header, 1);
   scratch.set(bodyHash, 1 + LEDGER_HEADER_BYTES);
   return hash(scratch);
 }
 
-/** The indexes an entry of kind `erasure` names (`{"erased":[3,4],...}`): the bodies of those go in the transaction it is written in.
- *  What is no index before its own is nothing to erase. */
+/**
+ * The entry indexes that the body of an `erasure` entry lists (`{"erased":[3,4],...}`). Their bodies are erased in the
+ * transaction that writes it. Only indexes below `own`, the entry's own index, are returned.
+ */
 export function erasedBy(body: Uint8Array, own: number): readonly number[] {
   let value: unknown;
   try {
@@ -214,7 +233,10 @@ export interface LedgerPlace {
   readonly nodes: Uint8Array;
 }
 
-/** Nodes of the Merkle log, read from the entries that completed them. Throws `InvariantError` where an entry lacks its nodes. */
+/**
+ * Returns a function that reads Merkle nodes from the entries that completed them. It throws `InvariantError` if an entry lacks
+ * its nodes.
+ */
 export function ledgerNodes(place: (index: number) => LedgerPlace): ReadMerkleNode {
   return (level, index) => {
     let width = 1;
@@ -228,7 +250,10 @@ export function ledgerNodes(place: (index: number) => LedgerPlace): ReadMerkleNo
   };
 }
 
-/** Ledgers written before they were Merkle logs: chain(n) = SHA-256(0x02 || chain(n-1) || leaf(n)). Read, never written. */
+/**
+ * The start of the hash chain in ledgers that predate the Merkle log: chain(n) = SHA-256(0x02 || chain(n-1) || leaf(n)). Such
+ * ledgers are only read.
+ */
 export const LEDGER_CHAIN_START: Uint8Array = new Uint8Array(32);
 
 export function ledgerChain(previous: Uint8Array, leaf: Uint8Array, hash: Hash): Uint8Array {

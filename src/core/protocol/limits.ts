@@ -1,30 +1,30 @@
 /**
- * How large a message may be, at every border: frames between hosts and JSON from foreigners. What is larger is refused before
- * memory or time is spent on it.
+ * Size limits for messages, both in frames between hosts and in JSON from other programs. They are enforced before memory or time
+ * is spent on a message.
  */
 
-/** One frame, its tag included; also one CloudEvent as JSON. A quarter of what one peer may have pending. */
+/** The largest frame including its tag, and the largest CloudEvent. It is a quarter of what may be pending for one peer. */
 export const FRAME_BYTES_MAX: number = 1024 * 1024;
-/** A builder asks to be flushed here: more saves no CPU that can be measured, and adds to latency. */
+/** The number of messages at which a frame should be sent. Larger batches save no measurable CPU and add latency. */
 export const FRAME_MESSAGES_FLUSH = 256;
-/** A frame that says it holds more is refused. */
+/** The most messages in a frame. */
 export const FRAME_MESSAGES_MAX = 1000;
-/** Objects and arrays inside each other, the envelope counted as the first: no recursion goes deeper. */
+/** The deepest nesting of objects and arrays, with the envelope as the first level. */
 export const DEPTH_MAX = 64;
-/** Fields of one object. */
+/** The most fields in one object. */
 export const KEYS_MAX = 1024;
-/** One string, in bytes of UTF-8. */
+/** The longest string, in UTF-8 bytes. */
 export const STRING_BYTES_MAX: number = 256 * 1024;
-/** One name of an envelope (source, subject, audience, ...), in UTF-16 code units: names are for routing, not for cargo. */
+/** The longest name in an envelope (source, subject, audience and so on), in UTF-16 code units. */
 export const NAME_UNITS_MAX = 1024;
-/** Approvals, and required capabilities, of one envelope. */
+/** The most approvals, and the most required capabilities, in one envelope. */
 export const LIST_MAX = 64;
-/** All names of one envelope together, in bytes of UTF-8; one field of 16 bits. */
+/** The total size of an envelope's names in UTF-8 bytes, which must fit a 16-bit field. */
 export const NAMES_BYTES_MAX = 0xffff;
-/** Times, spans and counters of an envelope: 48 bits, which as milliseconds end in the year 10889. */
+/** The largest time, duration or counter in an envelope. As milliseconds, 48 bits last until the year 10889. */
 export const WHOLE_MAX: number = 2 ** 48 - 1;
 
-/** Bytes of the text as UTF-8; half a surrogate pair counts as what replaces it. */
+/** The length of the text in UTF-8 bytes. A lone surrogate counts as the three bytes of its replacement character. */
 export function utf8Length(text: string): number {
   let bytes = 0;
   for (let i = 0; i < text.length; i++) {

@@ -1,15 +1,21 @@
 /**
- * How two hosts meet on a connection: the handshake, and beside it the lists of contracts that its signatures cover. What comes
- * out is a session and the table by which both number what they say. A machine without input or output, like the handshake; it
- * also renews a session over a connection that carries frames meanwhile. It never reads a frame.
+ * Connection setup between two hosts. It runs the handshake and exchanges the contract lists whose hashes the handshake signs.
+ * The result is a session, and the wire table that numbers the shared contracts. The same exchange renews a session on a live
+ * connection. It is a state machine without I/O.
  *
  *   initiator                        responder
  *      │ hello ──────────────────────▶│
- *      │◀───────────── reply, contracts        both lists must have the hashes that the handshake signed
+ *      │◀───────────── reply, contracts
  *      │ finish, contracts ──────────▶│
  *
- *   record: 0 "SKH" 1 · 4 u8 kind (1 hello, 2 reply, 3 finish, 4 contracts, 5 refusal) · 5 3 B 0 · 8 u32 bytes of the record,
- *           big endian, at the place where a frame has its own · 12 content
+ * Each step is sent as a *record*. Its length is at the same offset as a frame's, so both can share a stream:
+ *
+ *   offset  size  field
+ *   0       4     "SKH" and the version 1
+ *   4       1     kind: 1 hello, 2 reply, 3 finish, 4 contracts, 5 refusal
+ *   5       3     zero
+ *   8       4     record length, big-endian
+ *   12            content
  */
 import { assert, canonicalJson, concat, equalBytes, type Json, type Millis, utf8 } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -24,14 +30,14 @@ import type { Session } from './session.ts';
 import { type Result, WireTable } from './wire-table.ts';
 
 export const RECORD_HEAD_BYTES = 12;
-/** A list of 1,500 contracts; nobody is known yet when it is read. */
+/** Enough for 1,500 contracts. The limit is low because records are read before the peer is authenticated. */
 export const RECORD_BYTES_MAX: number = 256 * 1024;
 const MAGIC = utf8('SKH\u0001');
 const KINDS = ['hello', 'reply', 'finish', 'contracts', 'refusal'] as const;
 type RecordKind = (typeof KINDS)[number];
 const DETAIL_MAX = 1000;
 
-/** Whether these bytes begin a record rather than a frame. Four of them are enough. */
+/** Whether the bytes start a setup record instead of a frame. Four bytes are enough to tell. */
 export function isRecord(bytes: Uint8Array): boolean {
   return equalBytes(bytes.subarray(0, 4), MAGIC);
 }
@@ -41,18 +47,18 @@ export interface MeetingSelf {
   readonly ring: KeyRing;
   /** `host:<realm>/<12 hexadecimal digits>` */
   readonly name: string;
-  /** Its current key: another one after a rotation. */
+  /** Returns the host's current key, which changes on rotation. */
   readonly signer: (now: Millis) => Signer;
   readonly contracts: ContractRegistry;
 }
 
-/** A session with a host, and what the two understand of each other. */
+/** An established connection: the session, and the negotiated contracts. */
 export interface Met {
   readonly session: Session;
   readonly table: WireTable;
-  /** By type, of what the other host knows. */
+  /** How this host reads each of the peer's contracts, by type. */
   readonly understood: ReadonlyMap<string, Understanding>;
-  /** The key of this side that the session began under. */
+  /** The id of the local key that authenticated the session. */
   readonly ownKeyId: Uint8Array;
 }
 
@@ -76,7 +82,7 @@ export class Meeting {
     this.#handshake = handshake;
   }
 
-  /** `seed`: 32 fresh bytes. `peer` is the name of the host that is meant. */
+  /** Starts the setup with the host named `peer`. `seed` must be 32 random bytes. */
   static begin(
     self: MeetingSelf,
     peer: string,
@@ -88,13 +94,13 @@ export class Meeting {
     return { meeting: new Meeting(self, list, part.key, handshake), send: record('hello', hello) };
   }
 
-  /** Answers whoever says hello. */
+  /** Creates the responding side, which accepts a hello from any known host. */
   static answer(self: MeetingSelf, seed: Uint8Array, now: Millis): Meeting {
     const { list, part } = partOf(self, now);
     return new Meeting(self, list, part.key, Handshake.respond(part, seed, now));
   }
 
-  /** The next record of the other side. A refusal ends the meeting: the other side may be told by `refusalRecord`. */
+  /** Processes the peer's next record. A refusal ends the setup, and can be sent to the peer with `refusalRecord`. */
   hear(bytes: Uint8Array, now: Millis): Result<MeetingStep> {
     const kind = KINDS[bytes[4]! - 1];
     const content = bytes.subarray(RECORD_HEAD_BYTES);
@@ -136,7 +142,7 @@ export class Meeting {
   }
 }
 
-/** So that the other side hears why before the connection ends. Nothing proves where it comes from: for people only. */
+/** Encodes the reason for closing a connection. The record is not authenticated, so it serves only for diagnostics. */
 export function refusalRecord({ reason, detail }: Refusal): Uint8Array {
   return record('refusal', utf8(canonicalJson({ reason, detail: detail.slice(0, DETAIL_MAX) })));
 }
@@ -168,7 +174,7 @@ function readIdentities(value: Json): readonly ContractIdentity[] | null {
   return fits ? (value as never) : null;
 }
 
-/** What a `refusalRecord` says, which may come at any time of a connection. */
+/** Decodes a `refusalRecord`, which may arrive at any time on a connection. */
 export function toldRefusal(bytes: Uint8Array): Refusal {
   const read = parseForeignJson(bytes.subarray(RECORD_HEAD_BYTES));
   const { reason, detail } = (read.ok && typeof read.value === 'object' && read.value !== null ? read.value : {}) as Record<

@@ -1,14 +1,23 @@
 /**
- * Membership records: which key belongs to whom, from when until when. Signed, so that the log they are kept in (the ledger) can
- * answer "which key signed then" to somebody who trusts only the authorities' keys. Owns their bytes; what they mean together
- * is the key ring's.
+ * The binary format of membership records, which assign a key to a member for a period, or revoke it. They are signed, so anyone
+ * who trusts the authorities' keys can verify from the ledger which key was valid when. `key-ring.ts` interprets them.
  *
- *   0 u8 layout (1) · 1 u8 kind (1 admitted, 2 succeeded, 3 revoked) · 2 u8 zero · 3 u8 length of the member's name
- *   4 16 B key id of who signs · 20 u64 from ms · 28 u64 until ms (revoked: 0)
- *   36 32 B public key (revoked: zeros) · 68 16 B key id this is about: predecessor or revoked key (admitted: zeros) · 84 name
- *   then 64 B signature over all before it; admitted and succeeded: 64 B more, the new key over the same bytes
+ * The layout is big-endian:
  *
- * Big endian. The second signature shows that the member holds the key: nobody can claim a key of somebody else.
+ *   offset  size  field
+ *   0       1     layout version (1)
+ *   1       1     kind: 1 admitted, 2 succeeded, 3 revoked
+ *   2       1     zero
+ *   3       1     length of the member's name
+ *   4       16    the signer's key id
+ *   20      8     valid from, in ms
+ *   28      8     valid until, in ms; 0 in a revocation
+ *   36      32    public key; zeros in a revocation
+ *   68      16    id of the predecessor or the revoked key; zeros in an admission
+ *   84            the member's name, and a 64-byte signature over all preceding bytes
+ *
+ * Admissions and successions end with a second signature of the same bytes by the new key. This proof of possession keeps a
+ * member from claiming another's key.
  */
 import { assert, concat, equalBytes, fromUtf8, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -35,17 +44,22 @@ export interface Admission {
   readonly member: string;
   readonly from: Millis;
   readonly until: Millis;
-  /** The member's: it shows that it is held. */
+  /** The member's key, which signs the proof of possession. */
   readonly key: Signer;
 }
 
-/** What a member sends to the authority of that key id: the record with the member's own signature, and room for the authority's. */
+/**
+ * Creates a member's request to the authority with this key id. It is an admission record with the authority's signature left
+ * blank.
+ */
 export function requestAdmission({ key, ...record }: Admission, authorityId: Uint8Array): Uint8Array {
   const body = bodyOf({ kind: 'admitted', about: NO_ID, publicKey: key.publicKey, ...record }, authorityId);
   return concat(body, new Uint8Array(SIGNATURE_BYTES), key.sign('possession', body));
 }
 
-/** The authority's answer to a request of the member and key that somebody decided to let in; null where it is for anything else. */
+/**
+ * Signs an admission request as the authority. Returns null unless the request is for exactly the member and key in `decided`.
+ */
 export function grantAdmission(
   request: Uint8Array,
   decided: { readonly member: string; readonly publicKey: Uint8Array },
@@ -63,13 +77,13 @@ export function grantAdmission(
   return record;
 }
 
-/** Both in one, where member and authority are on one machine. */
+/** Requests and grants an admission in one step, for a member and an authority on the same machine. */
 export function admitMember(admission: Admission, authority: Signer): Uint8Array {
   const decided = { member: admission.member, publicKey: admission.key.publicKey };
   return grantAdmission(requestAdmission(admission, authority.id), decided, authority)!;
 }
 
-/** A member hands over from its active key to its next one, itself. */
+/** Creates the record with which a member rotates from its active key to a new one, without an authority. */
 export function succeedKey(
   record: { readonly member: string; readonly from: Millis; readonly until: Millis; readonly key: Signer },
   active: Signer,
@@ -77,7 +91,7 @@ export function succeedKey(
   return write({ kind: 'succeeded', about: active.id, publicKey: record.key.publicKey, ...record }, active, record.key);
 }
 
-/** An authority, or the member by its active key, takes a key out. An authority's `from` may lie in the past: since when it is not believed. */
+/** Creates a revocation, signed by an authority or by the member's active key. Only an authority may set `from` in the past. */
 export function revokeKey(
   record: { readonly member: string; readonly from: Millis; readonly about: Uint8Array },
   signer: Signer,
@@ -107,7 +121,10 @@ function bodyOf({ kind, member, from, until, publicKey, about }: Membership, sig
   return concat(head, utf8(member));
 }
 
-/** The key id of who says that it signed; null where the bytes are no record. Only the fixed part is looked at. */
+/**
+ * The key id of the claimed signer, or null if the bytes are not a membership record. It reads only the fixed header and verifies
+ * nothing.
+ */
 export function membershipSigner(bytes: Uint8Array): Uint8Array | null {
   if (bytes.length < HEAD_BYTES + SIGNATURE_BYTES || bytes[0] !== 1 || bytes[1]! < 1 || bytes[1]! > KINDS.length) return null;
   return bytes.length === bodyBytes(bytes) + signatures(bytes) * SIGNATURE_BYTES ? bytes.subarray(4, 4 + KEY_ID_BYTES) : null;
@@ -115,7 +132,7 @@ export function membershipSigner(bytes: Uint8Array): Uint8Array | null {
 
 export type ReadMembership = { readonly record: Membership } | { readonly why: string };
 
-/** After `membershipSigner`, with that signer's key: signatures first, then the rest. Never throws. */
+/** Verifies and parses a record that `membershipSigner` has accepted, given that signer's public key. Never throws. */
 export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primitives: Crypto): ReadMembership {
   const end = bodyBytes(bytes);
   const body = bytes.subarray(0, end);
@@ -139,7 +156,7 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
   return { record: { kind, member, from, until, publicKey, about } };
 }
 
-/** The id of the key that a record brings. */
+/** The id of the key that a record introduces. */
 export function newKeyId(record: Membership, primitives: Crypto): Uint8Array {
   return keyIdOf(record.publicKey, primitives);
 }

@@ -1,7 +1,8 @@
 /**
- * Patterns as regular languages: is every string that some patterns accept accepted by another one, and if not, which is the
- * shortest that is not. Knows the part of JavaScript's expressions that is regular (classes, groups, alternatives, counts,
- * anchors at the ends); of everything else it says that it does not know. Source: Thompson 1968, subset construction on the fly.
+ * Decides inclusion between JSON Schema `pattern`s by treating them as regular languages, and finds the shortest counterexample.
+ * It supports the regular subset of JavaScript's syntax: classes, groups, alternation, quantifiers, and anchors at the ends. Any
+ * other pattern is reported as unsupported. Patterns are compiled to NFAs (Thompson, 1968) and determinized on the fly by subset
+ * construction.
  */
 
 type Range = readonly [from: number, to: number];
@@ -10,9 +11,9 @@ type Node =
   | { readonly kind: 'sequence' | 'choice'; readonly parts: readonly Node[] }
   | { readonly kind: 'repeat'; readonly part: Node; readonly min: number; readonly max: number };
 
-/** States of one automaton: a count of 1,000 over a class of characters fits, a pathological nesting of counts does not. */
+/** The most states in one NFA. A character class repeated 1,000 times fits, but deeply nested quantifiers do not. */
 const STATES_MAX = 4000;
-/** Sets of states looked at for one answer; beyond it the answer is "not known". */
+/** The most state sets to explore for one question. Beyond that, the answer is `not known`. */
 const STEPS_MAX = 20_000;
 const CODE_MAX = 0x10_ff_ff;
 const ANY: readonly Range[] = [[0, CODE_MAX]];
@@ -38,8 +39,11 @@ const LINE_ENDS: readonly Range[] = [
 
 class NotRegular extends Error {}
 
+/**
+ * A nondeterministic finite automaton (NFA). `empty` lists each state's epsilon transitions, and `end` is the accepting state.
+ */
 export interface Language {
-  /** Edges of each state: the ranges that lead on, and to where. */
+  /** Each state's transitions, as code point ranges and a target state. */
   readonly edges: readonly (readonly { readonly ranges: readonly Range[]; readonly to: number }[])[];
   readonly empty: readonly (readonly number[])[];
   readonly start: number;
@@ -47,9 +51,9 @@ export interface Language {
 }
 
 const known = new Map<string, Language | null>();
-const KNOWN_MAX = 1000; // patterns of one check; forgotten all at once
+const KNOWN_MAX = 1000; // the cache is cleared when it reaches this size
 
-/** The strings in which the pattern is found, as `RegExp(source, 'u').test` does; null where it is not regular or too large. */
+/** The NFA of the strings for which `RegExp(source, 'u').test` is true, or null if the pattern is unsupported or too large. */
 export function languageOf(source: string): Language | null {
   const before = known.get(source);
   if (before !== undefined) return before;
@@ -59,12 +63,12 @@ export function languageOf(source: string): Language | null {
   return language;
 }
 
-/** The pattern of exactly these words. */
+/** A pattern that matches exactly these strings. */
 export function patternOfWords(words: readonly string[]): string {
   return `^(?:${words.map((word) => word.replaceAll(/[\\^$.*+?()[\]{}|/]/g, '\\$&')).join('|')})$`;
 }
 
-/** All strings of `min` to `max` code points; null when that is too large to draw. */
+/** The NFA of all strings of `min` to `max` code points, or null if it would be too large. */
 export function lengthLanguage(min: number, max: number): Language | null {
   if (min > STATES_MAX / 2 || (max !== Infinity && max > STATES_MAX / 2)) return null;
   return build(() => ({ kind: 'repeat', part: { kind: 'set', ranges: ANY }, min, max }));
@@ -75,7 +79,10 @@ export type Inclusion =
   | { readonly answer: 'no'; readonly example: string }
   | { readonly answer: 'not known' };
 
-/** Is every string of all `inner` in `outer`? With `outer` null the question is whether there is any string at all. */
+/**
+ * Whether every string that all of `inner` accept is also in `outer`. A null `outer` is the empty language, so `no` then comes
+ * with a string that all of `inner` accept.
+ */
 export function stringsIncluded(inner: readonly Language[], outer: Language | null): Inclusion {
   const all = outer === null ? inner : [...inner, outer];
   const letters = representatives(all);
@@ -118,7 +125,7 @@ function step(language: Language, states: readonly number[], letter: number): nu
   return next.length === 0 ? next : closure(language, next);
 }
 
-/** One letter for each class that no edge tells apart, readable ones where there are any. */
+/** Picks one code point, printable if possible, from each range of code points that no transition distinguishes. */
 function representatives(languages: readonly Language[]): number[] {
   const cuts = new Set([0]);
   for (const language of languages) {
@@ -134,7 +141,7 @@ function representatives(languages: readonly Language[]): number[] {
     const until = (sorted[i + 1] ?? CODE_MAX + 1) - 1;
     const readable = [97, 65, 48, 45, 32, 33].find((letter) => letter >= from && letter <= until);
     if (readable !== undefined) return readable;
-    // A half of a pair is no character: where a class has others, take one of them.
+    // Avoid lone surrogates if the range has other code points.
     if (from >= 0xd8_00 && from <= 0xdf_ff) return until > 0xdf_ff ? 0xe0_00 : from;
     return from < 33 && until >= 33 ? 33 : from;
   });
@@ -153,7 +160,7 @@ function build(read: () => Node): Language | null {
     empty.push([]);
     return edges.length - 1;
   };
-  /** Draws `node` from `from` and returns where it ends. */
+  /** Adds the states for `node`, starting at `from`, and returns its end state. */
   const draw = (node: Node, from: number): number => {
     switch (node.kind) {
       case 'set': {
@@ -204,7 +211,7 @@ function build(read: () => Node): Language | null {
 const COUNT_MAX = 2000;
 const NESTING_MAX = 64;
 
-/** Reads a pattern, or throws `NotRegular` at the first thing it does not know. */
+/** Parses a pattern. Throws `NotRegular` at the first unsupported construct. */
 class Reader {
   readonly #letters: readonly string[];
   #at = 0;
@@ -258,7 +265,7 @@ class Reader {
       bounds = [min, match[2] === undefined ? min : match[3] === undefined ? Infinity : Number(match[3])];
     }
     if (bounds === null) return part;
-    this.#take('?'); // lazy: the same strings
+    this.#take('?'); // a lazy quantifier matches the same strings
     const [min, max] = bounds;
     if (min > COUNT_MAX || (max !== Infinity && (max > COUNT_MAX || max < min))) throw new NotRegular();
     return { kind: 'repeat', part, min, max };
@@ -325,13 +332,13 @@ class Reader {
       const text = braces ? this.#until('}') : this.#letters.slice(this.#at, (this.#at += size)).join('');
       if (!/^[0-9a-fA-F]+$/.test(text) || (!braces && text.length !== size)) throw new NotRegular();
       const code = Number.parseInt(text, 16);
-      // Halves of pairs are joined by the `u` flag; not drawn here.
+      // The `u` flag joins escaped surrogate pairs, which is not modelled here.
       if (code > CODE_MAX || (code >= 0xd8_00 && code <= 0xdf_ff)) throw new NotRegular();
       return one(code);
     }
     if ('^$\\.*+?()[]{}|/'.includes(letter) && letter !== '') return one(letter.codePointAt(0)!);
     if (inClass && letter === '-') return one(45);
-    throw new NotRegular(); // \b, back references, properties
+    throw new NotRegular(); // \b, backreferences, Unicode properties and so on
   }
 
   #take(letter: string): boolean {

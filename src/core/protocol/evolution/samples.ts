@@ -1,6 +1,7 @@
 /**
- * Documents at the borders of a schema: small ones, full ones, and those that cross what another schema draws more narrowly.
- * They are suggestions only: whether one is a counter-example is said by the two compiled checkers. No randomness.
+ * Generates boundary-value documents for a JSON Schema, as candidate counterexamples for the compatibility checker: minimal ones,
+ * full ones, and ones that cross the narrower bounds of a second schema (the *hints*). The caller tests each candidate with the
+ * compiled validators. Generation is deterministic.
  */
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
 import {
@@ -23,7 +24,10 @@ import {
 import { languageOf, lengthLanguage, patternOfWords, stringsIncluded } from './pattern.ts';
 
 const DEPTH_MAX = 6;
-/** Samples kept of one place, and of the whole document. Most borders are crossed by the few; the many are for the rest. */
+/**
+ * How many samples to keep for each nested value (`place`) and for the whole document. The checker tries `FEW` first, which finds
+ * most counterexamples, and then `MANY`.
+ */
 export interface Size {
   readonly place: number;
   readonly document: number;
@@ -34,10 +38,10 @@ const STRING_MAX = 4096;
 const ITEMS_MAX = 300;
 const NEW_NAMES = ['extra', 'x-1', 'Extra', '0', '_', ''];
 
-/** Where nothing is asked for. */
+/** Samples for a value without constraints. */
 const ANYTHING: readonly unknown[] = [0, '', null, true, [], {}, 1.5, 'a', [0, 0], { a: 0 }];
 
-/** Formats by a string that has it and, with every other one, some that have not. */
+/** A valid example of each format. Each also serves as an invalid example of the other formats. */
 const FORMATS: Readonly<Record<string, string>> = {
   'date-time': '2026-01-02T03:04:05Z',
   date: '2026-01-02',
@@ -70,7 +74,7 @@ export class Samples {
     this.#size = size;
   }
 
-  /** Documents of `inner`, those first that cross a border of `outer`; smaller before larger. */
+  /** Generates documents that satisfy `inner` and probe the bounds of `outer`, smallest first. */
   documents(inner: readonly Part[], outer: readonly Part[]): unknown[] {
     const all = this.#of(inner, outer, 0, this.#size.document).map((value) => ({
       value,
@@ -91,7 +95,7 @@ export class Samples {
     try {
       this.#collect(parts, hints, depth, most, add);
     } catch (error) {
-      // Out of effort: what was found so far may already show it.
+      // If the step budget runs out, keep the samples so far. They may include a counterexample.
       if (!(error instanceof Undecided)) throw error;
     }
     return [...out.values()];
@@ -105,7 +109,7 @@ export class Samples {
       if (Object.hasOwn(schema, 'const')) add(schema.const);
     }
     const clauses = clausesOf(parts, this.#effort);
-    // In turn, so that one rich alternative leaves room for the others.
+    // Divide the limit among the clauses, so that one with many samples does not crowd out the others.
     const share = Math.max(12, Math.ceil(most / Math.max(1, clauses.length)));
     for (const clause of clauses) {
       for (const value of this.#clause(clause, hints, wanted, depth, share)) add(value);
@@ -162,7 +166,7 @@ export class Samples {
       if (length < Math.max(0, clause.min) || length > Math.min(clause.max, ITEMS_MAX)) return false;
       return Array.from({ length }, (_, i) => i).every((i) => at(i).length > 0);
     });
-    // Every length once before any of them is varied.
+    // Cover every length once before varying the items.
     for (const length of possible.toSorted((a, b) => a - b)) {
       const places = Array.from({ length }, (_, i) => i);
       out.push(
@@ -254,7 +258,7 @@ export class Samples {
           );
       }
     }
-    // The first value of every name before the second of any.
+    // Try the first value of every property before the second value of any.
     for (let k = 0; k < this.#size.place && out.length <= most; k++) {
       for (const name of all) {
         const value = valuesOf(name)[k];
@@ -263,7 +267,7 @@ export class Samples {
         if (full !== least) out.push(withField(full, name, value));
       }
     }
-    // Enough properties to pass a bound on their number.
+    // Add an object with enough properties to exceed `maxProperties`.
     if (propertiesMax > 0 && propertiesMax <= ITEMS_MAX) {
       const many = { ...full };
       for (let i = 0; Object.keys(many).length < propertiesMax && i < propertiesMax; i++) {
@@ -276,7 +280,7 @@ export class Samples {
   }
 }
 
-/** Every schema object in place: itself and what its combinators say of the same value. */
+/** Collects the schemas that constrain the same value: each part, and those reachable through its combinators and references. */
 function hintsOf(parts: readonly Part[]): SchemaObject[] {
   const out: SchemaObject[] = [];
   const seen = new Set<unknown>();
@@ -323,7 +327,7 @@ function numbersAt(clause: NumberClause, wanted: readonly SchemaObject[]): numbe
         for (const more of [-1, 0, 1]) out.add((k + more) * step);
     for (let k = 1; k <= 8; k++) out.add(k * step);
   }
-  return [...out].map((value) => (value === 0 ? 0 : value)); // no -0
+  return [...out].map((value) => (value === 0 ? 0 : value)); // normalizes -0
 }
 
 function stringsAt(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly SchemaObject[]): string[] {
