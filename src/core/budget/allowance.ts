@@ -1,25 +1,25 @@
 /**
- * What attempts, agents and the whole run may use: who has used up what before the next attempt starts, what that attempt may cost so
- * that no limit on money is passed, and the sentence that says which limit was met, for whom, and how to go on. What is used while a
- * program runs is watched by those who run it. Pure.
+ * Enforces the cost, token and time limits of attempts, agents and whole runs before an attempt starts. It finds exhausted
+ * limits, reserves a budget for the next attempt, and words the message for an exceeded limit. Usage during an attempt is
+ * monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
 import { estimateIn } from '../kernel/cost-estimate.ts';
 import type { work } from '../contracts/index.ts';
 
-/** What is read of whoever spends: a run, or the programs of a mesh. */
+/** The fields needed from the spender, which is a run or the programs of a mesh. */
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
   Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
-/** What is read of a task. */
+/** The fields needed from a task. */
 export interface Attempted {
   readonly state: work.TaskState;
   readonly reviewer?: work.TaskRecord['reviewer'];
   readonly attempts: readonly Spent[];
 }
 
-/** The first limit on money or tokens that is used up for whoever would start now; null = go. */
+/** The first cost or token limit that is exhausted for this agent or for the run, or null if the agent may start. */
 export function usedUp(run: Spender, agent: string): work.Over | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
@@ -28,7 +28,7 @@ export function usedUp(run: Spender, agent: string): work.Over | null {
   return over('agent', agent, own, used[agent] ?? NOTHING) ?? over('run', run.spec.run, limits.all, all);
 }
 
-/** Its own time in this sitting is over. */
+/** Returns the agent's time limit if it has expired in this session, and otherwise null. */
 export function timeUsedUp({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
   const max = limits.agents?.find(({ name }) => name === agent)?.wallTime;
   if (max === undefined || now < deadline - limits.wallTime + max) return null;
@@ -36,21 +36,26 @@ export function timeUsedUp({ deadline, spec: { limits } }: work.RunRecord, agent
 }
 
 export type Allotment =
-  /** Micro-units that are reserved for it until it ends; null = no limit on money was set. */
+  /** The attempt may start, with `budget` reserved for it until it ends. Null if there is no cost limit. */
   | { readonly kind: 'go'; readonly budget: number | null }
-  /** What others hold may be left over when they end. */
+  /** Running attempts have reserved the remainder, and may release some when they end. */
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
 const CENT = 10_000;
-const DEARER = 2; // than its dearest attempt so far the next one may be
-/** Their programs are told their money and stop at it by themselves; others say afterwards what they took. */
+const DEARER = 2; // an attempt may cost this many times the most expensive one so far
+/**
+ * Agent programs with these output formats are given their budget and stop when they reach it. Others only report their cost
+ * afterwards.
+ */
 const KEEPS_BUDGET: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
 
 /**
- * Money for one more attempt of this agent, reserved from what the limits leave. Who reports no cost takes its declared price. Who
- * does, gets its share of the rest among `places` attempts that may start now, and no less than twice its dearest one so far: then
- * fewer run at once. `reviews`: the agent is the run's reviewer, which may have the name of another agent.
+ * Reserves the budget for one more attempt of this agent. An agent that reports no cost is charged its declared price. Otherwise
+ * it gets an equal share of the remainder among the `places` attempts that may start now, but at least twice its most expensive
+ * attempt so far, even if fewer can then run at once.
+ *
+ * Set `reviews` for the run's reviewer, which may have the same name as another agent.
  */
 export function allot(run: Spender, tasks: readonly Attempted[], agent: string, places: number, reviews = false): Allotment {
   const lacking = lackOfTokens(run, tasks, agent);
@@ -66,7 +71,7 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
       const cost = reviews ? reviewCost : by === agent ? paid : null;
       if (cost === null || cost === 0) continue;
       dearest = Math.max(dearest, cost);
-      // What continues an interrupted attempt may need much less than that one took.
+      // An interrupted attempt does not show what a complete one costs.
       if (outcome !== 'interrupted') cheapest = Math.min(cheapest, cost);
     }
     if (state !== 'preparing' && state !== 'working') continue;
@@ -79,8 +84,9 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
     { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: heldByAgent },
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: heldByAll },
   ] as const;
-  const smallest = usage === 'claude-stream-json' ? CENT : 1; // its flag takes whole cents
-  // Less than its cheapest would be spent for nothing; less than its dearest could be passed by who stops at nothing.
+  const smallest = usage === 'claude-stream-json' ? CENT : 1; // its budget flag takes whole cents
+  // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. One
+  // that cannot stop needs the cost of its most expensive attempt, or it might overspend.
   const least = price ?? (!KEEPS_BUDGET.includes(usage) ? Math.max(1, dearest) : cheapest === Infinity ? smallest : cheapest);
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
@@ -93,8 +99,8 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
 }
 
 /**
- * A program is ended at its limit, and what it did until then was for nothing: nobody starts where less is left than its attempts took
- * on average, those at work counted in the same way.
+ * Checks the token limits, and returns null if the attempt may start. An attempt that is stopped at the limit is wasted, so at
+ * least the agent's average usage must remain. Running attempts are counted at their average too.
  */
 function lackOfTokens(run: Spender, tasks: readonly Attempted[], agent: string): Allotment | null {
   const { limits } = run.spec;
@@ -137,7 +143,10 @@ function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | 
   return null;
 }
 
-/** `agent claude used 5.2 M tokens, and 5 M is the limit for all of its attempts; continue with skein resume 12 --limit claude.tokens=10M`. */
+/**
+ * Describes an exceeded limit and how to continue. For example: `agent claude used 5.2 M tokens, and 5 M is the limit for all of
+ * its attempts; continue with skein resume 12 --limit claude.tokens=10M`.
+ */
 export function wordsOfOver(
   { scope, who, what, used, max, share }: work.Over,
   run: string,
@@ -165,7 +174,7 @@ function amount(value: number, what: work.Over['what']): string {
   return `${short(value)}${what === 'memory' ? '' : ' '}${UNITS[what]}`;
 }
 
-/** A limit that would let it go on, as `--limit` reads it. */
+/** Twice the limit, in the syntax of `--limit`. */
 function twice(max: number, what: work.Over['what']): string {
   if (what === 'wallTime') return String(minutes(2 * max));
   return what === 'cost' ? String(Math.max(1, Math.ceil((2 * max) / 1e6))) : short(Math.max(1, 2 * max)).replace(' ', '');

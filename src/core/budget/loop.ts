@@ -1,29 +1,29 @@
 /**
- * Notices an agent that goes in circles: the same sequence of output lines, again and again. Owns no process and no clock;
- * whoever reads the output pushes lines and decides what to do with the answer.
+ * Detects an agent that is stuck in a loop, by finding a repeating sequence of output lines. The caller pushes the lines and
+ * decides what to do.
  *
- * What differs from one round to the next in a circle is taken out of a line first: times, durations, ids, token counts,
- * numbers of turns and attempts. Other numbers stay, because `37 of 500` and `epoch 12` are progress. The same line over
- * and over is waiting (a spinner, a heartbeat), not a circle: time and output limits end that. It prefers to miss a circle
- * over stopping honest work.
+ * Each line is first normalized by masking what varies between rounds: times, durations, ids, token counts, and turn and attempt
+ * numbers. Other numbers are kept, because `37 of 500` or `epoch 12` shows progress. A single repeated line, such as a spinner,
+ * is not a loop and is left to the time and output limits. The detector would rather miss a loop than stop useful work.
  *
- * Memory: the last 512 lines, as hashes and short samples. Cost: O(1) for a line unlike the last 512, else O(512) integer steps.
+ * It keeps hashes and short samples of the last 512 lines. A line that is not among them costs O(1), and any other 512 integer
+ * steps.
  */
 export interface Loop {
-  /** Lines in one round. */
+  /** The number of lines in one round. */
   readonly period: number;
   readonly repeats: number;
   /** Up to five lines of the round, shortened. */
   readonly sample: readonly string[];
 }
 
-const PERIOD_MAX = 512; // lines of one round: an agent's turn with the whole output of a test run
-const REPEATS = 12; // polling a server that starts takes ten rounds; nobody makes the same attempt twelve times on purpose
-const SHORT_FACTOR = 4; // rounds of only two different lines are often a protocol: they have to go on for longer
-const LINE_MAX = 2_048; // of a longer line the beginning and the end count
+const PERIOD_MAX = 512; // the longest round: enough for an agent's turn with the output of a test run
+const REPEATS = 12; // polling a starting server can take ten rounds, so the threshold is above that
+const SHORT_FACTOR = 4; // rounds of only two distinct lines are often a protocol, so they must repeat this much more
+const LINE_MAX = 2_048; // a long line is reduced to this many characters from each end
 const SAMPLE_MAX = 160;
 
-// Only bounded repetition: the lines come from a program that may be hostile.
+// These patterns use only bounded repetition, because the output may be hostile.
 // oxlint-disable-next-line no-control-regex -- escape sequences of terminals begin with a control character
 const escapeSequence = /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256}(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
 const varying: readonly RegExp[] = [
@@ -45,19 +45,19 @@ export class LoopDetector {
   readonly #repeats: number;
   readonly #hash = new Int32Array(PERIOD_MAX);
   readonly #sample: string[] = [];
-  /** For each period: how many lines in a row equalled the line that many before. */
+  /** For each period p, the number of consecutive lines that equalled the line p before them. */
   readonly #run = new Int32Array(PERIOD_MAX + 1);
-  /** How often each hash is among the last 512: a line that is not among them ends every run at once. */
+  /** The count of each hash among the last 512 lines. A line that is not among them resets all periods at once. */
   readonly #held = new Map<number, number>();
   #running = false;
   #count = 0;
 
-  /** `repeats`: rounds until it counts as a circle, at least 2. */
+  /** `repeats` is the number of rounds that count as a loop, at least 2. */
   constructor(options: { readonly repeats?: number } = {}) {
     this.#repeats = Math.max(2, options.repeats ?? REPEATS);
   }
 
-  /** The circle that this line completes, or null. Blank lines are not counted. */
+  /** Returns the loop that this line completes, or null. Blank lines are ignored. */
   push(line: string): Loop | null {
     const key = keyOf(line);
     if (key === '') return null;
@@ -103,12 +103,12 @@ export class LoopDetector {
   }
 }
 
-/** The line without what changes from round to round; '' when nothing is left of it. */
+/** Masks the parts of a line that vary between rounds. Returns '' if no content remains. */
 function keyOf(line: string): string {
   let text = line.length <= 2 * LINE_MAX ? line : `${line.slice(0, LINE_MAX)} ${line.slice(-LINE_MAX)}`;
   text = text.replace(escapeSequence, '');
   const redrawn = text.trimEnd().lastIndexOf('\r');
-  if (redrawn >= 0) text = text.slice(redrawn + 1); // what a terminal would show
+  if (redrawn >= 0) text = text.slice(redrawn + 1); // keep only what a terminal would show
   text = text.trim();
   spinner.lastIndex = 0;
   if (spinner.test(text)) text = text.slice(spinner.lastIndex);
@@ -117,7 +117,7 @@ function keyOf(line: string): string {
   return /[\p{L}\p{N}~]/u.test(text) ? text : '';
 }
 
-/** FNV-1a. Two lines that share a hash would have to do so a dozen rounds long. */
+/** FNV-1a. A collision would have to recur for a dozen rounds to matter. */
 function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

@@ -1,12 +1,12 @@
 /**
- * How a policy set comes into force: checked, compared with the Cedar engine, tried on recorded decisions, signed by two
- * reviewers, active; and how it goes back, by one. Owns what is signed, what is recorded and who may; never touches a file or a
- * clock. The reviewers of the set in force decide about the next one; of the first, its own.
+ * The signed records by which a policy set is activated or rolled back. Before activation, a set is validated, compared with the
+ * Cedar engine and replayed on recorded decisions. Two reviewers then sign it with that evidence, whereas a rollback needs only
+ * one. The reviewers are those of the active set, or for the first set its own. This module does no I/O.
  */
 import { canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
 
-export const SIGNATURES_MIN = 2; // nobody changes alone what everybody is held to
+export const SIGNATURES_MIN = 2; // two-person rule
 const REVIEWERS_MAX = 100;
 
 export interface Reviewer {
@@ -15,7 +15,7 @@ export interface Reviewer {
   readonly key: string;
 }
 
-/** What the pipeline found; reviewers sign it together with the hash. */
+/** The results of the activation checks, which reviewers sign together with the set's hash. */
 export interface Evidence {
   readonly policies: number;
   readonly requestsCompared: number;
@@ -24,9 +24,9 @@ export interface Evidence {
   readonly coverage: number;
   readonly decisionsReplayed: number;
   readonly decisionsChanged: number;
-  /** Of the contracts that the set names: new ones and those that differ from the set in force. */
+  /** How many of the contracts that the set names are new or differ from the active set's. */
   readonly contractsChanged: number;
-  /** Messages of either edition that the other one took, in a simulated exchange. */
+  /** How many messages the old and new contract versions accepted from each other in a simulated exchange. */
   readonly messagesExchanged: number;
 }
 
@@ -38,7 +38,7 @@ export interface ReviewSignature {
 export interface ActivationRecord {
   readonly kind: 'activate' | 'rollback';
   readonly policy: string;
-  /** In force before; null: none. */
+  /** The hash of the previously active set, or null if there was none. */
   readonly previous: string | null;
   readonly evidence: Evidence | null;
   readonly signatures: readonly ReviewSignature[];
@@ -52,7 +52,7 @@ export function reviewStatement({ kind, policy, previous, evidence }: Change): U
   return utf8(canonicalJson({ purpose: 'skein.policy.v1', kind, policy, previous, evidence }));
 }
 
-/** Which of these signatures count, by the reviewers' names; each reviewer counts once. */
+/** The names of the reviewers with a valid signature, each listed once. */
 export function validReviews(
   change: Change,
   signatures: readonly ReviewSignature[],
@@ -74,14 +74,14 @@ export type History =
       readonly ok: true;
       readonly active: string | null;
       readonly previous: string | null;
-      /** Who signed each record, by name. */
+      /** The names of each record's signers. */
       readonly signed: readonly (readonly string[])[];
     }
   | { readonly ok: false; readonly problem: string };
 
 /**
- * What is in force by the records of a ledger that verifies. Every record must continue the one before and carry enough signatures
- * of those who were reviewers at its time: `reviewersOf` gives those of a set by its hash.
+ * Derives the active set from the activation records of a verified ledger. Each record must follow from the previous one and have
+ * enough signatures from the reviewers at that time. `reviewersOf` returns a set's reviewers by its hash.
  */
 export function replayActivations(
   records: readonly ActivationRecord[],

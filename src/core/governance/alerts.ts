@@ -1,11 +1,10 @@
 /**
- * When somebody has to be told: rules as data over what hosts measure, and the watch that says when one begins and ends to hold.
- * Reads numbers, never a clock; the same rules are written as Prometheus rules, so that both say the same. Each names the part of
- * the runbook that helps.
+ * Alert rules over the hosts' metrics, and the evaluator that reports when an alert fires and resolves. The same rules can be
+ * exported for Prometheus. Each rule has a section in the runbook.
  */
 import type { Millis } from '../kernel/index.ts';
 
-/** One number of one metric; labels as Prometheus writes them, `{contract="x"}`, or ''. */
+/** One value of a metric. `labels` is in Prometheus syntax, such as `{contract="x"}`, or ''. */
 export interface Sample {
   readonly metric: string;
   readonly labels: string;
@@ -13,17 +12,19 @@ export interface Sample {
 }
 
 export interface AlertRule {
-  /** `message-slo-missed`: also the heading in the runbook. */
+  /** Such as `message-slo-missed`. It is also the heading in the runbook. */
   readonly name: string;
   readonly severity: 'page' | 'ticket';
   readonly metric: string;
-  /** value: as it is; increase: since the interval before. */
+  /** Whether to test the metric's `value`, or its `increase` since the previous interval. */
   readonly of: 'value' | 'increase';
-  /** It holds above this, or above the value of another metric with the same labels. */
+  /** The threshold: a number, or the name of another metric with the same labels. */
   readonly above: number | string;
-  /** In a row. */
+  /** The number of consecutive intervals above the threshold before the alert fires. */
   readonly intervals: number;
-  /** `{value}`, `{above}`, `{labels}` (their values) and `{agent}` (from the label `class`) are filled in. */
+  /**
+   * The message template. `{value}`, `{above}`, `{labels}` (their values) and `{agent}` (from the label `class`) are filled in.
+   */
   readonly says: string;
 }
 
@@ -141,7 +142,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     severity: 'ticket',
     metric: 'skein_bus_broken_connections_total',
     of: 'increase',
-    above: 4, // a key that rotates or a host that restarts ends one or two
+    above: 4, // a key rotation or a host restart normally breaks one or two
     intervals: 1,
     says: '{value} connections between hosts were rejected within 10 s: {labels}',
   },
@@ -160,7 +161,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     metric: 'skein_mesh_lost_permille',
     of: 'value',
     above: 400,
-    intervals: 2, // a thread that is started anew takes its agents along for seconds
+    intervals: 2, // a restarting thread makes its agents unavailable for a few seconds
     says: '{value}/1000 of the mesh agents are lost: only critical commands start, and commands to all agents need confirmation',
   },
 ];
@@ -174,7 +175,10 @@ export interface Alert {
   readonly runbook: string;
 }
 
-/** Keeps for each rule and label how long it has held. Soft: a restart begins anew. */
+/**
+ * Evaluates alert rules by counting the consecutive intervals above the threshold for each rule and label set. The counts are
+ * lost on restart.
+ */
 export class AlertWatch {
   readonly #rules: readonly AlertRule[];
   readonly #held = new Map<string, number>();
@@ -185,15 +189,15 @@ export class AlertWatch {
     this.#rules = rules;
   }
 
-  /** What was there when the watch began: it grew before, and is nobody's news. */
+  /** Sets the baseline, so that counter increases from before the start do not fire alerts. */
   begin(samples: readonly Sample[]): void {
     this.#before = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
   }
 
-  /** Once for each interval, with everything that was measured; answers what began and what ended. */
+  /** Call once per interval with all samples. Returns the alerts that fired or resolved. */
   look(samples: readonly Sample[]): readonly Alert[] {
     const now = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
-    // What is measured no more holds no more.
+    // A series that has disappeared counts as 0, so that its alert resolves.
     const gone = this.#last.filter(({ metric, labels }) => !now.has(metric + labels)).map((each) => ({ ...each, value: 0 }));
     this.#last = samples;
     const changes = this.#rules.flatMap((rule) =>
@@ -225,7 +229,7 @@ export class AlertWatch {
 export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): string {
   const seconds = ALERT_INTERVAL / 1000;
   const blocks = rules.map(({ name, severity, metric, of, above, intervals, says }) => {
-    const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`; // two scrapes at least
+    const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`; // the range must span at least two scrapes
     const words = says
       .replaceAll('{value}', '{{ $value }}')
       .replaceAll('{agent}', 'the agent {{ $labels.class }}')

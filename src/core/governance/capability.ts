@@ -1,32 +1,35 @@
 /**
- * Capabilities: a signed chain of links that can only narrow. The first link is signed by an authority, each further one by the
- * holder that the link before it names, so that whoever holds a chain can pass on less of it and nobody can make it more. Checked
- * once for a session; a policy then asks `context.capable`. Keys, clock and primitives are handed in.
+ * Capabilities: signed delegation chains in which each link can only narrow the permissions. An authority signs the first link,
+ * and the holder named by each link signs the next. A chain is verified once per session, and policies then test
+ * `context.capable`.
  */
 import { canonicalJson, fromHex, hex, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from '../protocol/index.ts';
 
-const LINKS_MAX = 8; // person, fleet, cluster, agent, tool, and some room
-const NAMES_MAX = 64; // actions or resources of one link
+const LINKS_MAX = 8; // enough for person, fleet, cluster, agent and tool, with some to spare
+const NAMES_MAX = 64; // the most actions or resources in one link
 
 export interface CapabilityTerms {
-  /** Names, or beginnings that end in `*`. Empty: none. */
+  /** Exact names, or prefixes that end in `*`. An empty list allows nothing. */
   readonly actions: readonly string[];
   readonly resources: readonly string[];
-  /** Largest values of decimal fields of the input, in ten-thousandths; a field that is not named has no bound, one that is named has to be there. */
+  /**
+   * Upper limits for decimal fields of the input, in ten-thousandths. A listed field must be present, and other fields are
+   * unlimited.
+   */
   readonly limits: Readonly<Record<string, number>>;
   readonly expires: Millis;
-  /** Public key of whoever may use it or pass it on, hex. */
+  /** The hexadecimal public key of the holder, who may use or delegate the capability. */
   readonly holder: string;
 }
 
 export interface CapabilityLink {
   readonly terms: CapabilityTerms;
-  /** Over the terms and everything before them, hex. */
+  /** The hexadecimal signature over these terms and all earlier links. */
   readonly signature: string;
 }
 
-/** What a chain allows in the end: all of its links at once. */
+/** A verified chain. It allows only what all of its links allow. */
 export interface Capability {
   readonly id: string;
   readonly links: readonly CapabilityTerms[];
@@ -44,7 +47,7 @@ function statement(before: readonly CapabilityLink[], terms: CapabilityTerms): U
   return utf8(canonicalJson({ purpose: 'skein.capability.v1', before, terms }));
 }
 
-/** Adds a link; `sign` belongs to the authority for the first and to the holder of the chain for each other. */
+/** Appends a link. `sign` must use an authority's key for the first link, and the current holder's key for later ones. */
 export function delegate(
   chain: readonly CapabilityLink[],
   terms: CapabilityTerms,
@@ -53,7 +56,7 @@ export function delegate(
   return [...chain, { terms, signature: hex(sign(statement(chain, terms))) }];
 }
 
-/** Checks every link: signed by who may, within its bounds, not wider than the one before, not expired. */
+/** Verifies that every link is well-formed, correctly signed, unexpired, and no wider than the previous one. */
 export function verifyCapability(
   chain: readonly CapabilityLink[],
   authorities: readonly Uint8Array[],
@@ -81,7 +84,7 @@ export function verifyCapability(
   };
 }
 
-/** Whether a capability covers a deed. `fields`: decimal fields of the input, in ten-thousandths. */
+/** Whether a capability allows a request. `fields` has the decimal fields of its input, in ten-thousandths. */
 export function covers(
   capability: Capability,
   deed: { readonly action: string; readonly resource: string; readonly at: Millis; readonly fields: ReadonlyMap<string, bigint> },
@@ -96,7 +99,7 @@ export function covers(
 }
 
 function bytesOf(text: string): Uint8Array {
-  return fromHex(text) ?? new Uint8Array(0); // its shape was checked: this signs nothing
+  return fromHex(text) ?? new Uint8Array(0); // unreachable after the shape check; empty bytes fail verification
 }
 
 function shapeProblem({ actions, resources, limits, expires, holder }: CapabilityTerms, signature: string): string | null {
@@ -124,7 +127,7 @@ function widening(above: CapabilityTerms, below: CapabilityTerms): string | null
   return field === undefined ? null : `the limit of ${field[0]}`;
 }
 
-/** `a*` fits whatever begins with `a`, other patterns that do included. */
+/** Matches a name against a pattern. `a*` matches any text that starts with `a`, including narrower patterns. */
 function fits(pattern: string, text: string): boolean {
   return pattern.endsWith('*') ? text.startsWith(pattern.slice(0, -1)) : text === pattern;
 }

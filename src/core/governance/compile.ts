@@ -1,21 +1,26 @@
 /**
- * The compiler: policies in Cedar's JSON form to JavaScript. Every node is checked as it is translated; an operator that is not
- * in the table refuses the whole set, so that nothing is ever guessed. No text of a policy reaches the generated source: names,
- * strings and numbers stay in a table of constants and are named by index, operators are functions of operators.ts. Constructors
- * of constants are evaluated here, once.
+ * Compiles policies from Cedar's JSON form to JavaScript. Every node is validated as it is translated, and an unknown operator
+ * rejects the whole set.
+ *
+ * To prevent code injection, no text of a policy reaches the generated source. Names, strings and numbers are referenced by index
+ * in a table of constants, and operators are the functions of `operators.ts`. Constant expressions such as `decimal("1.5")` are
+ * evaluated once, at compile time.
  */
 import { type EntityInput, EntityStore, readEntityRef, readValue } from './entities.ts';
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
 import { OPERATORS, type Pattern, type Question } from './operators.ts';
 import { EntityRef, EvaluationError, SetValue, type Value } from './values.ts';
 
-const POLICIES_MAX = 10_000; // a linear scan of what the index leaves; more belongs into entities
-const NODES_MAX = 20_000; // for one policy: what people write has some dozens
-const DEPTH_MAX = 200; // keeps the generated code within every stack
+const POLICIES_MAX = 10_000; // an action's policies are scanned linearly; larger rule sets should be modelled as entities
+const NODES_MAX = 20_000; // per policy; hand-written ones have a few dozen
+const DEPTH_MAX = 200; // keeps the generated code from overflowing the stack
 
 export interface PolicySource {
   readonly id: string;
-  /** Cedar's JSON form of one policy. Longs beyond 2^53 as `{ Long: "..." }`, because a JSON number has lost them. */
+  /**
+   * Cedar's JSON form of one policy. Longs beyond 2^53 must be written as `{ Long: "..." }`, because a JSON number would round
+   * them.
+   */
   readonly json: unknown;
 }
 
@@ -24,7 +29,7 @@ export interface CompiledPolicy {
   readonly effect: 'permit' | 'forbid';
   /** The text of `@approval` on a `forbid`, which an operator's approval overrides. Null for any other policy. */
   readonly approval: string | null;
-  /** Throws an EvaluationError. */
+  /** Whether the policy matches the request. Throws `EvaluationError` if the evaluation fails. */
   readonly holds: (question: Question) => boolean;
 }
 
@@ -37,7 +42,7 @@ export interface CompileProblem {
 export interface PolicyIndex {
   readonly policies: readonly CompiledPolicy[];
   readonly byAction: ReadonlyMap<string, readonly CompiledPolicy[]>;
-  /** For an action that no policy and no schema names. */
+  /** The policies for an action that neither a policy nor the schema names. */
   readonly otherwise: readonly CompiledPolicy[];
   readonly actions: EntityStore;
 }
@@ -46,7 +51,7 @@ export type Compiled =
   | { readonly ok: true; readonly index: PolicyIndex; readonly source: string }
   | { readonly ok: false; readonly problems: readonly CompileProblem[] };
 
-/** `actions` is the hierarchy of the schema. */
+/** Compiles a policy set and indexes it by action. `actions` is the schema's action hierarchy. */
 export function compilePolicies(policies: readonly PolicySource[], actions: readonly EntityInput[] = []): Compiled {
   if (policies.length > POLICIES_MAX) {
     return { ok: false, problems: [{ policy: '*', problem: `${policies.length} policies, at most ${POLICIES_MAX}` }] };
@@ -80,7 +85,8 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     ...translated.map(({ code }) => `  (q) => ${code},`),
     `];`,
   ].join('\n');
-  // The source is made of the templates of this file and of indexes; see the test "holds no text of a policy".
+  // Safe, because the source consists only of this file's templates and numeric indexes. A test checks that no policy text
+  // reaches it.
   // oxlint-disable-next-line no-new-func, typescript/no-implied-eval
   const made = new Function('operators', 'constants', source) as (
     operators: typeof OPERATORS,
@@ -112,7 +118,10 @@ function approvalOf(id: string, json: unknown): string | null {
   return typeof text === 'string' && text !== '' ? text : `policy ${id} requires approval`;
 }
 
-/** The actions that a policy is about, and whether those below them count. The index answers it; compiled code does not ask. */
+/**
+ * The actions that a policy applies to. `within` includes their descendants. The index resolves this, so the compiled code does
+ * not test it.
+ */
 interface ActionScope {
   readonly keys: readonly string[];
   readonly within: boolean;
@@ -129,7 +138,7 @@ function refuse(problem: string): never {
   throw new Refusal(problem);
 }
 
-/** A translated expression: its code, whether it can only be a boolean, and its value where that is known. */
+/** A translated expression: its code, whether it is always a boolean, and its value if it is a constant. */
 interface Piece {
   readonly code: string;
   readonly bool: boolean;
@@ -161,7 +170,7 @@ const WITH_ENTITIES: ReadonlyMap<string, readonly [operator: string, bool: boole
 const DATA: ReadonlyMap<string, string> = new Map([
   ['q.principal', 'q.principalData'],
   ['q.action', 'q.entities.get(q.action.key)'],
-  ['q.resource', 'q.entities.get(q.resource.key)'], // most decisions fall before anything of the resource is read
+  ['q.resource', 'q.entities.get(q.resource.key)'], // looked up lazily, because most decisions never read the resource
 ]);
 
 class Translation {
@@ -259,7 +268,7 @@ class Translation {
         const { left, right } = node(body, operator);
         return { code: `(${this.#bool(left, next)} ${operator} ${this.#bool(right, next)})`, bool: true };
       }
-      // As Cedar does: the negation of the opposite, with its types and errors.
+      // Like Cedar, negate the opposite comparison, which gives the same type errors.
       case '>':
         return { code: `!${this.#binary('<=', ['lessOrEqual', true], body, next).code}`, bool: true };
       case '>=':
@@ -360,7 +369,7 @@ class Translation {
     return { code: `${constant}(${a!.code}, ${b?.code ?? 'false'})`, bool: gives === 'bool' };
   }
 
-  /** What fails whenever it is reached, as it does in Cedar: the rest of the policy may never reach it. */
+  /** Compiles an error that is raised only when it is evaluated, as in Cedar, because short-circuiting may skip it. */
   #failure(message: string, gives: 'bool' | 'value'): Piece {
     return { code: `fail(${this.#constant(message)})`, bool: gives === 'bool' };
   }
@@ -378,7 +387,7 @@ class Translation {
     return this.#literal(BigInt(body));
   }
 
-  /** -2^63 has no positive counterpart, so that its digits are read with their sign. */
+  /** -2^63 has no positive counterpart, so it is parsed together with its sign. */
   #negation(json: unknown, depth: number): Piece {
     const { Long: digits } = node(json, 'an expression');
     if (digits === String(2n ** 63n)) return this.#long(`-${digits}`);

@@ -1,7 +1,7 @@
 /**
- * One decision over compiled policies. Default deny, forbid over permit, and an error in any policy denies: in Cedar a `forbid`
- * that fails is skipped, which would let through what it was written against. Cedar's own answer is kept beside ours, so that
- * the two can be compared.
+ * Evaluates one request against compiled Cedar policies. The default is to deny, and a `forbid` overrides a `permit`. Unlike in
+ * Cedar, an error in any policy also denies, because skipping a failed `forbid` would allow what it should block. Cedar's own
+ * answer is returned too, so that the two can be compared.
  */
 import type { CompiledPolicy, PolicyIndex } from './compile.ts';
 import { EntityStore } from './entities.ts';
@@ -23,12 +23,12 @@ export interface PolicyFailure {
 
 export interface Answer {
   readonly decision: 'allow' | 'deny';
-  /** What Cedar's evaluator says, which skips policies that fail. */
+  /** The decision of Cedar's evaluator, which skips policies that fail. */
   readonly cedar: 'allow' | 'deny';
-  /** Ids of the policies that determine it: the forbids that hold, or else the permits. */
+  /** Ids of the determining policies: the matching forbids, or else the matching permits. */
   readonly reasons: readonly string[];
   readonly errors: readonly PolicyFailure[];
-  /** Ids of all policies that hold, also of permits that a forbid outweighs. */
+  /** Ids of all matching policies, including permits that a forbid overrides. */
   readonly held: readonly string[];
 }
 
@@ -76,7 +76,7 @@ export function decide(
   };
 }
 
-/** Entities of a request on top of the actions of the schema. */
+/** A store with a request's entities layered over the schema's actions. */
 export function withActions(index: PolicyIndex, entities: ConstructorParameters<typeof EntityStore>[0]): EntityStore {
   return new EntityStore(entities, index.actions);
 }

@@ -1,6 +1,6 @@
 /**
- * Entities as policies see them: attributes, tags and ancestors, the ancestors already followed to the end. Also reads Cedar's
- * JSON form of values and entities, exactly: a float, a null, an unknown escape, a cycle or a doubled entity is refused.
+ * The store of Cedar entities, with their attributes, tags and transitive ancestors, and strict readers for Cedar's JSON form of
+ * values and entities. Floats, nulls, unknown `__` escapes, cycles and conflicting duplicates are rejected.
  */
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
 import {
@@ -16,13 +16,13 @@ import {
   type Value,
 } from './values.ts';
 
-const DEPTH_MAX = 64; // of nested values; Cedar's own JSON reader stops at 128
+const DEPTH_MAX = 64; // nesting of values; Cedar's own JSON reader stops at 128
 const ENTITIES_MAX = 100_000; // three for each agent of a fleet of 30,000
 
 export interface EntityData {
   readonly attributes: RecordValue;
   readonly tags: RecordValue;
-  /** Keys of all ancestors, not the entity itself. */
+  /** The keys of all ancestors, excluding the entity itself. */
   readonly ancestors: ReadonlySet<string>;
 }
 
@@ -36,13 +36,16 @@ export interface EntityInput {
 const NONE: RecordValue = new Map();
 const NOBODY: ReadonlySet<string> = new Set();
 
-/** Entities of one request, or of all. What is not here is looked for in `base`. */
+/** The entities of one request or of a whole policy set. Lookups fall back to `base`. */
 export class EntityStore {
   readonly #entities = new Map<string, EntityData>();
   readonly #base: EntityStore | null;
   readonly #inputs: readonly EntityInput[];
 
-  /** Throws an EvaluationError for doubles and cycles. `typed` converts the values of each entity before they are stored. */
+  /**
+   * Throws `EvaluationError` for conflicting duplicates and cycles. `typed` converts the values of each entity before they are
+   * stored.
+   */
   constructor(
     entities: readonly EntityInput[] = [],
     base: EntityStore | null = null,
@@ -74,7 +77,7 @@ export class EntityStore {
     }
   }
 
-  /** What it was made of; not what its base was. */
+  /** The entities that this store was built from, without those of `base`. */
   list(): readonly EntityInput[] {
     return this.#inputs;
   }
@@ -91,7 +94,7 @@ function sameEntity(a: EntityInput, b: EntityInput): boolean {
 
 export type Read<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string };
 
-/** Turns what `read` refuses into a value. */
+/** Runs `read`, and returns an `EvaluationError` as a result instead of throwing it. */
 function attempt<T>(read: () => T): Read<T> {
   try {
     return { ok: true, value: read() };
@@ -101,22 +104,22 @@ function attempt<T>(read: () => T): Read<T> {
   }
 }
 
-/** Cedar's JSON form of a value. Integers beyond 2^53 only as bigint. */
+/** Reads a value in Cedar's JSON form. Integers beyond 2^53 must be bigints. */
 export function readValue(json: unknown): Read<Value> {
   return attempt(() => valueOf(json, 0));
 }
 
-/** A record of values: the context of a request, the attributes of an entity. Cedar has no null. */
+/** Reads a record, such as a request's context or an entity's attributes. Nulls are rejected, because Cedar has none. */
 export function readRecord(json: unknown): Read<RecordValue> {
   return attempt(() => recordOf(json, 0));
 }
 
-/** A user's JSON: a null is left out, and a number that is not a safe integer is a decimal. */
+/** Reads a user's JSON leniently: nulls are dropped, and a number that is not a safe integer becomes a decimal. */
 export function readPayload(json: unknown): Read<RecordValue> {
   return attempt(() => recordOf(json, 0, true));
 }
 
-/** `{type, id}`, or the same in `__entity`. */
+/** Reads `{type, id}`, which may be wrapped in `__entity`. */
 export function readEntityRef(json: unknown): Read<EntityRef> {
   return attempt(() => refOf(json));
 }

@@ -1,6 +1,7 @@
 /**
- * Cedar's extension types: decimal, datetime, duration and ipaddr, read from text and compared exactly as the Cedar engine does
- * (held to it by test/core/governance/equivalence.test.ts). Integer arithmetic only; what leaves 64 bits is an evaluation error.
+ * Cedar's extension types: decimal, datetime, duration and ipaddr. They are parsed and compared exactly as in the Cedar engine,
+ * which `test/core/governance/equivalence.test.ts` checks. All arithmetic is on integers, and a 64-bit overflow is an evaluation
+ * error.
  */
 import {
   Datetime,
@@ -18,14 +19,14 @@ import {
 } from './values.ts';
 
 const DAY_MS = 86_400_000n;
-const IP_TEXT_MAX = 43; // eight groups of four digits and a prefix of three
+const IP_TEXT_MAX = 43; // eight groups of four digits with separators, and a three-digit prefix
 
 const checked = (value: bigint, what: string): bigint => (fitsLong(value) ? value : fail(`overflow in ${what}`));
 
 export function decimal(text: string): Decimal {
   const [, whole, fraction] = /^(-?[0-9]+)\.([0-9]+)$/.exec(text) ?? fail(`${show(text)} is not a well-formed decimal`);
   if (fraction!.length > 4) fail(`${show(text)} has more than 4 digits after the point`);
-  // Most numbers are small: a bigint is made once, not four times.
+  // Fast path for small numbers, which creates one bigint instead of four.
   if (whole!.length < 12 && !whole!.startsWith('-'))
     return new Decimal(BigInt(Number(whole) * 10_000 + Number(fraction!.padEnd(4, '0'))));
   const scaled = BigInt(whole!) * 10_000n;
@@ -61,7 +62,7 @@ export function datetime(text: string): Datetime {
   if (part(9) > 23 || part(10) > 59) fail(`${show(text)} has an offset of a day or more`);
   const before = year - 1;
   const leaps = Math.floor(before / 4) - Math.floor(before / 100) + Math.floor(before / 400);
-  // 719,162 days from the first of January of year 1 to 1970
+  // There are 719,162 days from 1 January of year 1 to the Unix epoch.
   const days = before * 365 + leaps + DAYS_BEFORE[month - 1]! + (leap && month > 2 ? 1 : 0) + day - 1 - 719_162;
   const offset = (part(9) * 60 + part(10)) * (match[8] === '-' ? -1 : 1);
   return new Datetime(BigInt(days) * DAY_MS + BigInt(((part(4) * 60 + part(5) - offset) * 60 + part(6)) * 1000 + part(7)));
@@ -86,7 +87,7 @@ function fourBytes(text: string): bigint | null {
   return parts.reduce((sum, each) => (sum << 8n) | BigInt(each), 0n);
 }
 
-/** IPv4 inside IPv6 is refused, as Cedar does. */
+/** Parses an IPv6 address. An embedded IPv4 address is rejected, as in Cedar. */
 function eightGroups(text: string): bigint | null {
   const halves = text.split('::');
   if (halves.length > 2) return null;
@@ -174,7 +175,7 @@ export const EXTENSION_FUNCTIONS: ReadonlyMap<string, ExtensionFunction> = new M
   ['toDays', one(toUnit(DAY_MS))],
 ]);
 
-/** `<` and `<=` also compare datetimes and durations. */
+/** Converts the operands of `<` and `<=` to integers. They must both be longs, datetimes or durations. */
 export function orderable(a: Value, b: Value): readonly [Long, Long] {
   if ((typeof a === 'number' || typeof a === 'bigint') && (typeof b === 'number' || typeof b === 'bigint')) return [a, b];
   if (a instanceof Datetime) return [a.ms, asDatetime(b).ms];

@@ -1,8 +1,10 @@
 /**
- * The compiled policy set as the port `Gate`. Owns how a deed becomes a Cedar request and how a denial by limits becomes a trim;
- * never starts anything and never reads a clock. The action is `Action::"<contract type>"` for a message and
- * `Action::"do <activity>"` for an effect; the deed's input is `context.input`, read with the types that the schema
- * declares. A `forbid` annotated `@approval` gives `ask` where the request would otherwise be allowed.
+ * Implements the `Gate` port with a compiled policy set. It translates a message or an activity into a Cedar request. If only
+ * guardrail limits deny the request, it tries to *trim* the input down to them.
+ *
+ * The Cedar action is `Action::"<contract type>"` for a message and `Action::"do <activity>"` for an effect. The input becomes
+ * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `ask` if the
+ * request would otherwise be allowed.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
@@ -15,7 +17,7 @@ import { inputType } from './schema-types.ts';
 import { toDecimal, typedEntity, typedRecord } from './typed-values.ts';
 import { Datetime, Decimal, decimalText, EntityRef, type RecordValue, type Value } from './values.ts';
 
-/** One field made smaller: asked for, allowed, and the limit that was the strictest. */
+/** One reduced field: the requested value, the allowed value, and the strictest limit. */
 export interface Trim {
   /** The action's id. */
   readonly intent: string;
@@ -47,7 +49,7 @@ export interface PolicyDecision {
 export interface PolicyAction extends Action {
   /** What policies see in place of `principal` and `resource`. A host's own rules still see those. */
   readonly names?: Pick<Action, 'principal' | 'resource'>;
-  /** It needs no `permit`. */
+  /** The action needs no `permit`. */
   readonly granted?: true;
   /** Only policies that require approval apply. */
   readonly approvalsOnly?: true;
@@ -64,9 +66,12 @@ export interface PolicyGateOptions {
   readonly set: PolicySet;
   /** Verified capabilities of a principal, for its session. */
   readonly capabilities?: (principal: string) => readonly Capability[];
-  /** What happens once the review of a pack is overdue: its actions are denied, or only said. */
+  /**
+   * What happens once a guardrail pack's review is overdue. `deny` (the default) denies the actions that it guards, and `say`
+   * leaves reporting to the caller.
+   */
   readonly overdue?: 'deny' | 'say';
-  /** What whoever owns the host permitted beforehand, without a policy. A forbid or an error denies it all the same. */
+  /** Selects the actions that the host's owner allows without a `permit`. A `forbid` or an error still denies them. */
   readonly granted?: (action: Action) => boolean;
   readonly onDecision?: (action: Action, decision: PolicyDecision) => void;
 }
@@ -150,12 +155,15 @@ function judge(options: PolicyGateOptions, action: PolicyAction): PolicyDecision
   };
 }
 
-/** Limits that nothing can be trimmed to are breaches: the state of the book is beyond them, not one order. */
+/**
+ * Whether the policy is a limit of this pack that cannot be met by trimming. Such a limit concerns the whole portfolio instead of
+ * one order.
+ */
 function isBreach(policy: string, pack: string, limits: readonly PackLimit[]): boolean {
   return limits.some((each) => each.id === policy && each.trims === 'nothing' && policy.startsWith(`${pack}/`));
 }
 
-/** A payload that is no object is `context.input.value`. */
+/** A payload that is not an object becomes `context.input.value`. */
 function inputOf(input: unknown): Input {
   if (input === undefined || input === null) return {};
   return typeof input === 'object' && !Array.isArray(input) ? (input as Input) : { value: input };
@@ -163,7 +171,7 @@ function inputOf(input: unknown): Input {
 
 function ask({ set, capabilities }: PolicyGateOptions, action: PolicyAction, input: Input): Answer | null {
   const { principal, resource } = action.names ?? action;
-  const read = readPayload(input); // a field that is null is a field that is not there
+  const read = readPayload(input); // null fields are treated as absent
   if (!read.ok) return null;
   const record = typedRecord(read.value, inputType(set.types, actionOf(action).key));
   const decimals = set.decimals.get(actionOf(action).key);
@@ -192,7 +200,10 @@ function isIn(set: PolicySet, group: PackLimit['group'], action: EntityRef): boo
   return set.index.actions.get(action.key)?.ancestors.has(new EntityRef('Action', group).key) ?? false;
 }
 
-/** The largest input that no limit forbids: each field down to its strictest limit, and what grows with the size down with it. */
+/**
+ * Computes the largest input within all limits. Each field is lowered to its strictest limit, and fields that scale with `size`
+ * shrink in proportion. Returns null if a field would not stay positive.
+ */
 function trim(set: PolicySet, action: Action, input: Input): { input: Input; trims: readonly Trim[] } | null {
   const ref = actionOf(action);
   const limits = set.limits.filter(
@@ -209,7 +220,7 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
     const value = of(field);
     if (value === null) continue;
     if (trims === 'field') lower(field, value, max, id);
-    // size and notional go down in the same proportion, rounded down
+    // Scale the size by the same ratio as the limited field, rounding down.
     if (trims === 'size' && size !== null && value > max) lower('size', size, (size * max) / value, id);
   }
   const smaller = down.get('size');
@@ -235,7 +246,7 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
 
 const isFraction = (value: unknown): boolean => typeof value === 'number' && !Number.isInteger(value);
 
-/** The store of a set, for those who ask it about entities of their own. */
+/** Layers a caller's own entities over those of a policy set. */
 export function requestEntities(set: PolicySet, entities: ConstructorParameters<typeof EntityStore>[0]): EntityStore {
   return new EntityStore(entities, set.entities, (each) => typedEntity(each, set.types));
 }

@@ -108,7 +108,7 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   work_stale_outcomes_total: 'Outcomes of replaced activities that were ignored',
 };
 
-/** The two lines before the samples of `metric`. One that is not listed is described by the words of its name. */
+/** The `# HELP` and `# TYPE` lines for `metric`. The help text of an unlisted metric is derived from its name. */
 export function metricHeader(metric: string): string {
   const name = metric.replace(/^skein_/, '');
   const [, measured = name, percent] = /^(.+)_p(\d\d)_ms$/.exec(name) ?? [];

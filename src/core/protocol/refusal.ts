@@ -1,4 +1,7 @@
-/** Why something was not done. A closed union: rooms add detail, never new reasons. */
+/**
+ * The reasons for which a message or an activity can be refused, and whether each is retryable. The list is fixed: actors add
+ * detail text, never new reasons.
+ */
 export const REFUSALS = {
   expired: 'terminal',
   duplicate: 'terminal',
@@ -24,7 +27,7 @@ export type RefusalReason = keyof typeof REFUSALS;
 
 export interface Refusal {
   readonly reason: RefusalReason;
-  /** What happened, to whom, and what to do next; for people, never parsed. */
+  /** A readable explanation of what happened and what to do next. It is never parsed. */
   readonly detail: string;
 }
 

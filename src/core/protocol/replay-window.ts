@@ -1,17 +1,20 @@
 /**
- * The sliding window of one session in one direction: which of the last 1,024 sequence numbers have come. A frame is accepted
- * once, in any order inside the window, and never below it. 128 bytes, whatever the traffic; a set of numbers would grow with
- * ttl times rate. Marks nothing by itself: the tag is checked between `refuses` and `accept`. Source: RFC 6479.
+ * An anti-replay window (RFC 6479) for one direction of a session. A 128-byte bitmap records which of the last 1,024 sequence
+ * numbers have arrived. Each frame is accepted once, in any order within the window, and older frames are rejected. The caller
+ * first checks `refuses`, then authenticates the frame, and only then calls `accept`.
  */
 import type { Refusal } from './refusal.ts';
 
-export const REPLAY_WINDOW: number = 1024; // frames in flight between two hosts; at 64 messages each, 65,536
+export const REPLAY_WINDOW: number = 1024; // frames in flight between two hosts, or 65,536 messages at 64 per frame
 
 export class ReplayWindow {
   readonly #bits: Uint32Array = new Uint32Array(REPLAY_WINDOW / 32);
   #highest = 0;
 
-  /** Why a frame with this number must not be accepted; null: it is new. Numbers are safe integers from 1 on. */
+  /**
+   * Returns null if the sequence number is new, and otherwise the reason to reject the frame. Valid numbers are safe integers
+   * from 1.
+   */
   refuses(sequence: number): Refusal | null {
     if (!Number.isSafeInteger(sequence) || sequence < 1)
       return { reason: 'invalid', detail: `${sequence} is not a valid sequence number` };
@@ -25,7 +28,7 @@ export class ReplayWindow {
     return this.#has(sequence) ? { reason: 'duplicate', detail: `frame ${sequence} was already received` } : null;
   }
 
-  /** After `refuses` said null and the tag held. */
+  /** Marks the number as received. Call it only after `refuses` returned null and the frame was authenticated. */
   accept(sequence: number): void {
     if (sequence > this.#highest) {
       const gap = sequence - this.#highest;

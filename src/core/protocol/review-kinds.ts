@@ -1,4 +1,7 @@
-/** The kinds of change that need a review. A module of its own, so that the command line can name them without loading contracts. */
+/**
+ * The kinds of code change that need a review in a run. They have a file of their own so that the CLI can list them without
+ * loading contracts.
+ */
 
 /** Why a change whose checks pass still needs a person's decision. `allow:` approves a kind in advance. */
 export const REVIEW_KINDS = [

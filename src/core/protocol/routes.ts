@@ -1,11 +1,11 @@
 /**
- * Routes: where this host last knew agents to be. An older epoch never replaces a newer one. It asks nobody itself.
- * Soft: a bounded table, the longest unused route is forgotten first.
+ * An LRU cache of the host on which each agent was last known to be. A placement with an older epoch never replaces a newer one.
+ * On a miss, the caller queries the directory.
  */
 import { assert } from '../kernel/index.ts';
 import type { Place } from './envelope.ts';
 
-const ROUTES_MAX = 65_536; // twice a mesh of 30,000; 10 MB
+const ROUTES_MAX = 65_536; // about twice the agents of a large mesh (30,000); 10 MB
 
 export class Routes {
   readonly #routes = new Map<string, Place>();
@@ -20,16 +20,16 @@ export class Routes {
     return this.#routes.size;
   }
 
-  /** null: ask the directory, then `learn`. */
+  /** The agent's cached placement. If it is null, query the directory and call `learn`. */
   to(agent: string): Place | null {
     const route = this.#routes.get(agent);
     if (route === undefined) return null;
-    this.#routes.delete(agent); // a Map keeps order of insertion: what is used moves to the end
+    this.#routes.delete(agent); // reinserting moves it to the end of the Map, the most recently used position
     this.#routes.set(agent, route);
     return route;
   }
 
-  /** What the directory or a message said; an older epoch than the known one changes nothing. */
+  /** Caches a placement from the directory or a message, unless a newer one is known. */
   learn(agent: string, route: Place): void {
     const known = this.#routes.get(agent);
     if (known !== undefined && known.epoch > route.epoch) return;
@@ -38,7 +38,10 @@ export class Routes {
     if (this.#routes.size > this.#max) this.#routes.delete(this.#routes.keys().next().value!);
   }
 
-  /** A host answered `moved` to what was sent under this epoch: that place is forgotten. True: a newer one is known by now. */
+  /**
+   * Invalidates a route after a host answered `moved` to a message sent under `epoch`. Returns true if a newer route is already
+   * known.
+   */
   moved(agent: string, epoch: number): boolean {
     const known = this.#routes.get(agent);
     if (known !== undefined && known.epoch > epoch) return true;

@@ -1,4 +1,7 @@
-/** Finds what a JSON Schema validator would ignore without a word, and so accept everything: most often an object that is no schema. */
+/**
+ * Finds mistakes that a JSON Schema validator would silently ignore, and so accept any value. The most common one is a plain
+ * object of fields in place of a schema.
+ */
 import { describeValue, isPlainObject, nearest, pointerOf } from '../kernel/index.ts';
 import { COUNTS, HOLDERS, MANY, NAMED, NUMBERS, ONE, shapeFault } from './json-schema.ts';
 import { isStandardSchema } from './standard-schema.ts';
@@ -46,7 +49,7 @@ function partsOf(keyword: string, value: unknown): readonly (readonly [readonly 
 }
 
 function invalidValue(keyword: string, value: unknown): string | null {
-  // TypeBox's extensions that hold for JSON values.
+  // Allow the TypeBox extensions that work for JSON values.
   if ((keyword === 'pattern' && value instanceof RegExp) || (keyword === 'type' && value === 'undefined')) return null;
   if (typeof value === 'number' && !Number.isFinite(value)) return `${keyword} must be a finite number, got ${value}`;
   if ((TEXTS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) return `"${keyword}" is not a field; ${WRAP_FIELDS}`;

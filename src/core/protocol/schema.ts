@@ -1,8 +1,8 @@
 /**
- * Schemas of contracts: written with TypeBox's words and types, built and checked by as little of it as a program needs. The whole
- * of it is 537 modules, half the start of a small program, and most processes (a warden, a commit thread, `status`) check
- * nothing. So the builders here write the same objects themselves, and the checker is fetched when something is first checked,
- * by whoever runs this: below the runtime nothing can load a module.
+ * Lightweight TypeBox-compatible schema builders, and lazy loading of the TypeBox validator. All of TypeBox is 537 modules and
+ * takes half of a small program's startup time, yet most processes (the process supervisor, the commit thread, `status`) validate
+ * nothing. So the builders here create the same objects directly, and the validator is loaded on first use. The runtime supplies
+ * the loader, because core code cannot load modules.
  */
 import type { Type as TypeBox } from 'typebox';
 import type * as Checking from 'typebox/schema';
@@ -27,7 +27,10 @@ type Builders = Pick<
 >;
 type Schema = Readonly<Record<string, unknown>>;
 
-/** What TypeBox keeps beside a schema, where neither JSON nor a loop sees it; its own builders and these may be mixed. */
+/**
+ * Copies a schema and adds one of TypeBox's non-enumerable marker properties, so that these builders can be mixed with TypeBox's
+ * own.
+ */
 function marked(schema: Schema, mark: '~kind' | '~optional', value: unknown): Schema {
   const marks = { [mark]: { value, writable: true, configurable: true } };
   return Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(schema), ...marks });
@@ -75,12 +78,12 @@ export type Checker = ReturnType<Library['Compile']>;
 let provided: (() => Library) | null = null;
 let library: Library | null = null;
 
-/** Of a runtime, once in each process: how to get `typebox/schema`. */
+/** Registers the function that loads `typebox/schema`. A runtime calls this once in each process. */
 export function provideChecking(from: () => Library): void {
   provided = from;
 }
 
-/** The first call takes as long as loading 235 modules; a host calls it before it opens. */
+/** Returns the validator library. The first call loads 235 modules, so a host makes it before it opens. */
 export function checking(): Library {
   assert(library !== null || provided !== null, 'no schema validator is loaded: import a runtime first');
   return (library ??= provided!());

@@ -1,10 +1,11 @@
 /**
- * How frames are sealed and unsealed: by a host's signature (64 bytes; anybody with the key ring can check it) or by the tag of a
- * session (32 bytes; a hundredth of the CPU). Knows what a frame claims in its header, and holds that the claim is true: the key
- * belongs to the host that it names, it counts now, this host is meant, and the frame comes for the first time. Never reads what
- * a frame says; a tag covers every byte before it, header included.
- * Neither is remembered over a restart of this host: sessions are made anew, and a frame that was signed before it started is
- * refused, so that nobody brings a recorded one again. Whoever keeps a message sends it in another frame.
+ * Frame authentication. To *seal* a frame is to add its tag, which covers all preceding bytes. The tag is either the host's
+ * 64-byte signature, which any holder of the key ring can verify, or a 32-byte session MAC at a hundredth of the CPU cost. The
+ * receiver verifies the header's claims: the key belongs to the named sender and is valid, the frame is addressed to this host,
+ * and it is not a replay.
+ *
+ * Replay windows do not survive a restart. Sessions are therefore renegotiated, and frames signed before this host started are
+ * rejected. The sender resends their durable messages in a new frame.
  */
 import { assert, hex, type Millis } from '../kernel/index.ts';
 import type { FrameHeader, Seal } from './frame.ts';
@@ -14,28 +15,30 @@ import { ReplayWindow } from './replay-window.ts';
 import type { Refusal } from './refusal.ts';
 import type { Session } from './session.ts';
 
-/** What goes into the header, and the tag over all bytes before it. */
+/** The header fields for one outgoing frame, and the function that computes its tag. */
 export interface FrameSeal extends Pick<FrameHeader, 'authentication' | 'key' | 'sequence' | 'signedAt'> {
   readonly seal: Seal;
 }
 
-/** One frame under a host's key. `sequence` counts the frames of this incarnation to one receiver, from 1 on. */
+/** Authenticates a frame with the host's signature. `sequence` counts this incarnation's frames to one receiver, from 1. */
 export function sealSigned(key: Signer, sequence: number, now: Millis): FrameSeal {
   assert(Number.isSafeInteger(sequence) && sequence >= 1, `a frame cannot have the sequence ${sequence}`);
   const signedAt = Math.floor(now / 1000);
   return { authentication: 'signature', key: key.id, sequence, signedAt, seal: (bytes) => key.sign('frame', bytes) };
 }
 
-/** One frame inside a session; null: it is used up or over, shake hands again. */
+/**
+ * Authenticates a frame with a session's MAC. Returns null if the session is exhausted or expired, and a new handshake is needed.
+ */
 export function sealInSession(session: Session, now: Millis): FrameSeal | null {
   const sequence = session.next(now);
   if (sequence === null) return null;
   return { authentication: 'session', key: session.id, sequence, signedAt: 0, seal: (bytes) => session.tag(bytes) };
 }
 
-const SESSIONS_PER_PEER = 2; // the current one, and the one before it for what is still on the way
+const SESSIONS_PER_PEER = 2; // the current session, and the previous one for frames in flight
 const INCARNATIONS_PER_PEER = 2;
-const PEERS_MAX = 4096; // hosts of one realm: 34 machines with a hundred each
+const PEERS_MAX = 4096; // the most hosts in a realm, such as 34 machines with a hundred each
 
 export interface FrameDoorOptions {
   readonly ring: KeyRing;
@@ -46,7 +49,7 @@ export interface FrameDoorOptions {
   readonly since: Millis;
 }
 
-/** Lets frames into one host. */
+/** Authenticates the incoming frames of one host, and rejects replays. */
 export class FrameDoor {
   readonly #ring: KeyRing;
   readonly #realm: string;
@@ -54,7 +57,7 @@ export class FrameDoor {
   readonly #since: Millis;
   readonly #sessions: Map<string, Session> = new Map();
   readonly #byPeer: Map<string, Session[]> = new Map();
-  /** By sending host and the row that it counts in (ours or everybody's): windows by incarnation. */
+  /** Replay windows by sender and addressee (this host or any), and then by the sender's incarnation. */
   readonly #windows: Map<string, Map<number, ReplayWindow>> = new Map();
 
   constructor({ ring, realm, host, since }: FrameDoorOptions) {
@@ -64,7 +67,7 @@ export class FrameDoor {
     this.#since = since;
   }
 
-  /** Frames of this session are let in from now on; the one before the last with the same peer is wiped. */
+  /** Accepts frames of this session from now on. Only the two latest sessions with a peer are kept, and older ones are wiped. */
   add(session: Session): Refusal | null {
     if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#forgetGone(session.since);
     const known = this.#byPeer.get(session.peer) ?? [];
@@ -78,7 +81,7 @@ export class FrameDoor {
     return null;
   }
 
-  /** Whether the tag is the one that these bytes have, and the claims are true; null: the frame may be read. Never throws. */
+  /** Verifies a frame's tag and header. Returns null if the frame may be read. Never throws. */
   unseal(claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const sender = `host:${this.#realm}/${claims.from}`;
     if (claims.to !== null && claims.to !== this.#host) {
@@ -97,7 +100,7 @@ export class FrameDoor {
     }
   }
 
-  /** A host that is still there has renewed its session. */
+  /** Drops the peers whose sessions have all expired. A live peer would have renewed its session. */
   #forgetGone(now: Millis): void {
     for (const [peer, sessions] of this.#byPeer) {
       if (!sessions.every((session) => session.isOver(now))) continue;
@@ -114,7 +117,7 @@ export class FrameDoor {
   #signed(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const { key, sequence, to, incarnation } = claims;
     const signedAt = claims.signedAt * 1000;
-    // The clock of its sender may be ahead, by the skew at most: such a frame could be from before.
+    // The sender's clock may be ahead by up to `SKEW`, so such a frame could predate this host's start.
     if (signedAt <= this.#since + SKEW) {
       const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
       return { reason: 'unavailable', detail };
@@ -142,7 +145,7 @@ export class FrameDoor {
     return null;
   }
 
-  /** An incarnation that was dropped for two later ones does not come back with an empty window. */
+  /** False for an incarnation whose window was evicted, so that its frames cannot be replayed against a new, empty window. */
   #isFresh(windows: ReadonlyMap<number, ReplayWindow>, incarnation: number): boolean {
     if (windows.has(incarnation) || windows.size < INCARNATIONS_PER_PEER) return true;
     return incarnation > Math.min(...windows.keys());
@@ -156,7 +159,7 @@ export class FrameDoor {
     if (session.peer !== sender || claims.to === null) {
       return { reason: 'bad-signature', detail: `a frame from ${sender} uses the session with ${session.peer}` };
     }
-    // The handshake looked at the key; a member that was revoked since then is out at once.
+    // Check the peer's key again, so that a revocation since the handshake takes effect at once.
     return this.#ring.accepts(session.peerKeyId, now) ?? session.receive(claims.sequence, bytes, tag, now);
   }
 }

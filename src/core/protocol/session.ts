@@ -1,24 +1,24 @@
 /**
- * A session between two hosts: one key and one row of sequence numbers in each direction, a replay window for what comes in.
- * Made by a handshake only, held in memory only: there is no form to write it down in, so after a restart no number can be used
- * twice under one key; the host shakes hands again. Never proves anything to a third party: both sides know both keys.
+ * An authenticated session between two hosts, with a MAC key and a sequence counter for each direction, and a replay window for
+ * incoming frames. Sessions come from a handshake and are never persisted, so a restart cannot reuse a sequence number under the
+ * same key. Both hosts know both keys, so a MAC proves nothing to a third party.
  */
 import { assert, equalBytes, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
 import { ReplayWindow } from './replay-window.ts';
 import type { Refusal } from './refusal.ts';
 
-/** After either of these the sender has to have shaken hands again: a stolen key is worth an hour, not a year. */
+/** A new handshake is required after this time or after `SESSION_FRAMES_MAX` frames, which limits the value of a stolen key. */
 export const SESSION_LIFE: Millis = 60 * 60 * 1000;
 export const SESSION_FRAMES_MAX: number = 2 ** 32;
-/** Frames sealed at the very end still arrive. */
+/** Extra time for receiving frames that were sent just before the session expired. */
 const SESSION_GRACE: Millis = 60 * 1000;
-const RENEWAL_SHARE = 0.75; // leaves a quarter of an hour for a handshake that has to be tried again
+const RENEWAL_SHARE = 0.75; // leaves 15 minutes for retrying the handshake
 
 export interface SessionTerms {
   /** 8 bytes, the same on both sides. */
   readonly id: Uint8Array;
-  /** The other host's name and the key that it showed. */
+  /** The peer's name, and the key with which it authenticated. */
   readonly peer: string;
   readonly peerKeyId: Uint8Array;
   /** Hash over the other host's list of contracts. */
@@ -43,7 +43,7 @@ export class Session {
   #sent = 0;
   #wiped = false;
 
-  /** For the handshake: whoever makes a session otherwise has to bring keys that were never used. */
+  /** Normally called by the handshake. Any other caller must supply keys that have never been used. */
   constructor(terms: SessionTerms, primitives: Crypto) {
     assert(!equalBytes(terms.sendKey, terms.receiveKey), 'a session has one key for each direction');
     this.id = terms.id;
@@ -57,30 +57,36 @@ export class Session {
     this.#crypto = primitives;
   }
 
-  /** The number of the next frame, from 1 on, handed out once; null: used up or over, shake hands again. */
+  /** Allocates the next frame's sequence number, from 1. Returns null if the session is exhausted or expired. */
   next(now: Millis): number | null {
     if (this.#sent >= SESSION_FRAMES_MAX || now >= this.since + SESSION_LIFE) return null;
     this.#sent += 1;
     return this.#sent;
   }
 
-  /** Time to shake hands again while this one still carries. */
+  /** Whether a new handshake should start now, while this session still works. */
   renewalDue(now: Millis): boolean {
     return this.#sent >= SESSION_FRAMES_MAX * RENEWAL_SHARE || now >= this.since + SESSION_LIFE * RENEWAL_SHARE;
   }
 
-  /** Nothing is accepted under it any more. */
+  /** Whether the session no longer accepts frames. */
   isOver(now: Millis): boolean {
     return this.#wiped || now >= this.since + SESSION_LIFE + SESSION_GRACE;
   }
 
-  /** 32 bytes over a frame that is to be sent. Its bytes must hold session id and sequence number: the tag covers nothing else. */
+  /**
+   * Computes the 32-byte MAC of an outgoing frame. `bytes` must include the session id and the sequence number, because the MAC
+   * covers nothing else.
+   */
   tag(bytes: Uint8Array): Uint8Array {
     assert(!this.#wiped, 'this session was wiped and can no longer authenticate frames');
     return tagOf(this.#sendKey, bytes, this.#crypto);
   }
 
-  /** Accepts a frame once. `sequence` as the bytes say it. Age and window first, because they cost nothing; marked only when the tag holds. */
+  /**
+   * Verifies an incoming frame, whose header has this `sequence`. The cheap age and replay checks come first, and the number is
+   * marked as received only if the MAC is valid.
+   */
   receive(sequence: number, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     if (this.isOver(now)) {
       return {
@@ -99,7 +105,7 @@ export class Session {
     return null;
   }
 
-  /** Overwrites the keys; nothing can be sealed or accepted under them afterwards. */
+  /** Overwrites the keys. The session can neither send nor receive afterwards. */
   wipe(): void {
     this.#sendKey.fill(0);
     this.#receiveKey.fill(0);
@@ -108,12 +114,12 @@ export class Session {
   }
 }
 
-/** Of the hash, not of the bytes: processors have instructions for SHA-256, and a frame of 20 kB costs a third of the time. */
+/** MACs the SHA-256 of the bytes. With hardware SHA-256, a 20 kB frame takes a third of the time of a direct MAC. */
 function tagOf(key: Uint8Array, bytes: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.mac(key, primitives.hash(bytes));
 }
 
-/** In a time that does not depend on where the bytes differ. */
+/** Constant-time comparison. */
 function sameTag(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   let difference = 0;

@@ -1,8 +1,7 @@
 /**
- * The signature of one message by its agent's own key, which a third party can verify. Frames are authenticated only for the hop
- * between two hosts (seal.ts), which proves nothing about a single message.
- *
- *   message   16 B key id · 64 B signature over the message's bytes
+ * Signatures of individual messages by their author's own key, which a third party can verify. Frame authentication (`seal.ts`)
+ * protects only the hop between two hosts. A message signature is the 16-byte key id followed by the 64-byte signature of the
+ * message's bytes.
  */
 import { concat, type Millis } from '../kernel/index.ts';
 import type { KeyRing } from './key-ring.ts';
@@ -12,12 +11,12 @@ import type { Refusal } from './refusal.ts';
 /** 80 bytes: key id and signature. */
 export const MESSAGE_SIGNATURE_BYTES: number = KEY_ID_BYTES + SIGNATURE_BYTES;
 
-/** What a message says for itself: an agent's key over its exact bytes. */
+/** Signs the exact bytes of a message with its author's key. */
 export function signMessage(bytes: Uint8Array, key: Signer): Uint8Array {
   return concat(key.id, key.sign('message', bytes));
 }
 
-/** Whether `author` signed these bytes with a key that counts at that time; null: yes. Never throws. */
+/** Verifies that `author` signed these bytes with a key that is valid at `at`. Returns null if so. Never throws. */
 export function verifyMessage(
   bytes: Uint8Array,
   signature: Uint8Array,

@@ -1,7 +1,9 @@
 /**
- * Who may say what over a link: a host for itself and its parts, for an agent by the agent's certificate, and nobody for what
- * needs its author's own signature. Signs for this host's own speakers, opens each certificate once and keeps it, asks the key
- * ring by time. A signature travels beside its message, not in it; here it is kept with the message for as long as that lives.
+ * Authenticates the senders of messages between hosts. A host may send as itself or as one of its actors, and as an agent if it
+ * presents that agent's delegation certificate. Some contracts always need the author's own signature.
+ *
+ * This module signs such messages for the local host and its agents, and caches verified certificates. A signature is sent beside
+ * its message, not inside it, so signatures are kept in a weak map keyed by the envelope.
  */
 import { assert, canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
 import { type Delegation, needsOwnSignature, openCertificate, speaksFor } from './certificate.ts';
@@ -12,13 +14,13 @@ import { keyText, type Signer } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 import { signMessage, verifyMessage } from './signature.ts';
 
-const DELEGATIONS_MAX = 65_536; // agents of 30,000 hosts' worth of one realm, twice; the oldest is not heard until it is shown again
+const DELEGATIONS_MAX = 65_536; // about twice 30,000 agents; an evicted certificate must be presented again
 
 export interface SpeakersOptions {
   readonly ring: KeyRing;
   /** `host:<realm>/<host>` */
   readonly host: string;
-  /** What is known of a type here; undefined: nothing, and its message ends as a dead letter. */
+  /** Looks up a contract. Returns undefined for an unknown type, whose message becomes a dead letter. */
   readonly contract: (type: string) => Contract | undefined;
   /** The key of this host or of one of its agents. */
   readonly signer: (member: string, now: Millis) => Signer;
@@ -31,7 +33,7 @@ interface Shown {
 
 export class Speakers {
   readonly #options: SpeakersOptions;
-  /** By agent, then host: what an agent said before it moved is still on its way. */
+  /** Certificates by agent and then by host. An agent that has moved may still have messages in flight from its old host. */
   readonly #delegations = new Map<string, Map<string, Shown>>();
   readonly #signatures = new WeakMap<Envelope, Uint8Array>();
   #signs = false;
@@ -40,7 +42,7 @@ export class Speakers {
     this.#options = options;
   }
 
-  /** With its author's signature where its contract needs one. What came from elsewhere keeps the one that it has. */
+  /** Signs the envelope as its author if the contract requires it. A forwarded message keeps its existing signature. */
   sign(
     envelope: Envelope,
     now: Millis,
@@ -61,12 +63,12 @@ export class Speakers {
     return { ok: true, envelope: signed };
   }
 
-  /** 80 bytes that go before the message; undefined: it goes without. */
+  /** The 80-byte signature to send before the message, or undefined if it has none. */
   signatureOf(envelope: Envelope): Uint8Array | undefined {
     return this.#signs ? this.#signatures.get(envelope) : undefined;
   }
 
-  /** A certificate of an agent that a host showed. */
+  /** Verifies and caches an agent's certificate that `host` has presented. */
   learn(certificate: Uint8Array, host: string, now: Millis): Refusal | null {
     const opened = openCertificate(certificate, this.#options.ring, now);
     if (!opened.ok) return opened.refusal;
@@ -85,7 +87,10 @@ export class Speakers {
     return null;
   }
 
-  /** Whether `envelope` may come from that host; null: it may. `relays`: the hub, which has asked this of each of its spokes. */
+  /**
+   * Checks that `host` may send this envelope, and returns null if so. `relays` is true if `host` is the bus's hub, which has
+   * already checked the original sender.
+   */
   hear(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
     const { source } = envelope;
     const isItself = source.startsWith(host) && (source.length === host.length || source[host.length] === '/');
@@ -103,7 +108,10 @@ export class Speakers {
     return null;
   }
 
-  /** For a host's `verify`, of what is not being delivered by the bus right now: a dead letter, or what somebody else handed in. */
+  /**
+   * Implements a host's `verify` for a message that the bus is not delivering right now. A retried dead letter (`again`) passes
+   * if its author's key is still valid. Any other message passes only if this host is its author.
+   */
   verify(envelope: Envelope, again: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
     if (authorOf(source) === this.#options.host) return null;
@@ -116,7 +124,7 @@ export class Speakers {
     return keyId === '' || id === null ? this.revoked(envelope, now) : this.#options.ring.accepts(id, now);
   }
 
-  /** Whoever brought it, a hub or this host itself: nothing counts of an author that was taken out. */
+  /** Rejects a message whose author has been revoked, however it arrived. */
   revoked({ id, source }: Envelope, now: Millis): Refusal | null {
     const { ring, host } = this.#options;
     if (!ring.hasRevoked) return null;
@@ -161,19 +169,22 @@ export class Speakers {
 
 const KIND = /^[a-z][a-z0-9-]*\.(intent|event|state|audit|dlq)\./;
 
-/** Whose key speaks for a name: a part of a host has the host's. */
+/** The principal whose key signs for a source. An actor's messages are signed with its host's key. */
 function authorOf(source: string): string {
   if (!source.startsWith('host:')) return source;
   const [realm, host] = source.split('/', 2);
   return `${realm}/${host}`;
 }
 
-/** What a signature covers: everything that its author said. On which commit it waits, and where it is brought, is for its host. */
+/**
+ * The bytes that a signature covers: the whole envelope except `dependsOn` and `place`, which the host sets. Null if it cannot be
+ * signed.
+ */
 function signedBytes(envelope: Envelope): Uint8Array | null {
   assert(envelope.data !== undefined, `message ${envelope.id} was not read yet`);
   try {
     return utf8(canonicalJson({ ...envelope, dependsOn: 0, place: null }));
   } catch {
-    return null; // a fraction: JSON has no one text for it
+    return null; // canonical JSON rejects fractional numbers
   }
 }

@@ -60,7 +60,7 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
 }
 
 /**
- * The JSON Schema of the values that the schema outputs. For a library that offers none, it names the fields and no more.
+ * The JSON Schema of the values that the schema outputs. If the library provides none, the result only lists the field names.
  *
  * @throws InvalidOptionError if the schema is asynchronous, or its library says that it does not output JSON.
  */
@@ -88,7 +88,7 @@ export function describeStandard(owner: string, schema: StandardSchema): SchemaO
   }
 }
 
-/** From the documented properties of object and union schemas in Zod 3, Zod Mini and Valibot. */
+/** Reads the field names from the documented properties of object and union schemas in Zod 3, Zod Mini and Valibot. */
 function fieldsOfLibrarySchema(schema: unknown): readonly string[] {
   const { shape, entries, options, innerType, type } = schema as Readonly<Record<string, unknown>>;
   const fields = shape ?? (String(type).endsWith('object') ? entries : undefined);

@@ -4,7 +4,7 @@ import type { Contract } from './contract.ts';
 
 export const BLOB_FIELD = '$skein.blob.v1';
 
-/** The blob that a stored payload names, or null if the payload is all there. */
+/** The blob that a stored payload refers to, or null if the payload is complete. */
 export function blobOf(stored: unknown): { readonly sha256: string; readonly bytes: number } | null {
   const blob = getField(stored, BLOB_FIELD);
   if (blob === undefined) return null;
@@ -13,8 +13,8 @@ export function blobOf(stored: unknown): { readonly sha256: string; readonly byt
 }
 
 /**
- * The same contract, with the same hash, for a host that carries stored payloads. A payload that names a blob passes its check:
- * the whole value was validated before the blob was written.
+ * Wraps a contract, keeping its hash, so that a payload which refers to a blob also passes validation. The whole value was
+ * validated before the blob was written.
  */
 export function carryingBlobs<C extends Contract>(contract: C): C {
   const check = (value: unknown): boolean => blobOf(value) !== null || contract.check(value);

@@ -1,14 +1,14 @@
 /**
- * Names and subjects. A name says who somebody is and never where: `agent:<realm>/<path>`, `host:<realm>/<host>`. A subject
- * says where a bus has to bring a message:
+ * Parses and builds bus subjects, the addresses to which a bus delivers messages. They differ from names such as
+ * `agent:<realm>/<path>`, which identify a sender or receiver but not its location.
  *
- *   sk.<realm>.h.<host>                                    the host
+ *   sk.<realm>.h.<host>                                    one host
  *   sk.<realm>.g.<group>                                   every member of the group
  *   sk.<realm>.t.<domain>.<kind>.<name>.v<N>.<bucket>      every subscriber of the bucket, which the sender chooses
- *   sk.<realm>.q.<pool>                                    one of the competing members
+ *   sk.<realm>.q.<pool>                                    one of the pool's competing members
  *   sk.<realm>.c                                           control
  *
- * A topic without its bucket stands for all 64. Nothing here sends.
+ * A topic without a bucket stands for all 64 of its buckets.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -19,13 +19,13 @@ export type SubjectKind = 'host' | 'group' | 'topic' | 'pool' | 'control';
 export interface Subject {
   readonly kind: SubjectKind;
   readonly realm: string;
-  /** Host, group or pool; of a topic its contract, `domain.kind.name.vN`; empty for control. */
+  /** The host, group or pool. For a topic, its contract `domain.kind.name.vN`. Empty for control. */
   readonly name: string;
-  /** null: no topic, or all its buckets. */
+  /** Null unless the subject is one bucket of a topic. */
   readonly bucket: number | null;
 }
 
-// One token of a subject: what every transport carries without quoting.
+// One segment of a subject, restricted to characters that no transport needs to escape.
 const TOKEN = /^[A-Za-z0-9_-]{1,64}$/;
 const NAMED = /^sk\.([A-Za-z0-9_-]{1,64})\.([hgq])\.([A-Za-z0-9_-]{1,64})$/;
 const TOPIC =
@@ -34,12 +34,12 @@ const CONTROL = /^sk\.([A-Za-z0-9_-]{1,64})\.c$/;
 const KINDS = { h: 'host', g: 'group', q: 'pool' } as const;
 const LETTERS = { host: 'h', group: 'g', pool: 'q' } as const;
 
-/** Whether a realm or a host can be called so. */
+/** Whether the text is a valid subject segment, and so a valid realm or host name. */
 export function isToken(text: unknown): boolean {
   return typeof text === 'string' && TOKEN.test(text);
 }
 
-/** null: no subject; a name, or nothing we know. */
+/** Returns null if the text is not a subject, for example if it is an agent's name. */
 export function parseSubject(text: string): Subject | null {
   const named = NAMED.exec(text);
   if (named !== null) return { kind: KINDS[named[2] as 'h'], realm: named[1]!, name: named[3]!, bucket: null };

@@ -4,7 +4,10 @@ import { sha256Hex } from '../kernel/index.ts';
 const JSON_CHARS_MAX = 512; // fits into an envelope's `session`
 const SHORTENED = /…[0-9a-f]{64}$/;
 
-/** A long id is shortened with its hash. So is one that only looks shortened, which could otherwise pass for another. */
+/**
+ * Returns the id, or a prefix plus its hash if it is long. An id that only looks shortened is hashed too, so that it cannot
+ * impersonate another user.
+ */
 export function userKey(id: string): string {
   const json = JSON.stringify(id);
   return json.length <= JSON_CHARS_MAX && !SHORTENED.test(id)
@@ -16,10 +19,13 @@ export function looksShortened(id: string): boolean {
   return SHORTENED.test(id);
 }
 
-/** Stands for a `userKey` in names and indexes. It hashes JSON, because UTF-8 would make all lone surrogates equal. */
+/**
+ * A fixed-length stand-in for a `userKey` in names and indexes. It hashes the JSON form, because UTF-8 would make all lone
+ * surrogates equal.
+ */
 export function userHash(key: string): string {
   return sha256Hex(JSON.stringify(key)).slice(0, 40);
 }
 
-/** The error for such an id if nothing is stored under it. */
+/** The error for a lookup that finds nothing under an id for which `looksShortened` is true. */
 export const SHORTENED_ID = 'nothing is stored for this id, which looks like a shortened ctx.message.user: pass the whole id';

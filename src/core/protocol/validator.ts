@@ -31,15 +31,19 @@ export interface Validator<T = unknown, I = never> {
   readonly '~input'?: (value: I) => void;
 }
 
-const MESSAGE_CHARS_MAX = 300; // of one finding: libraries quote the value, which may have megabytes
+const MESSAGE_CHARS_MAX = 300; // per finding; libraries quote the value, which may have megabytes
 
-/** @throws InvalidOptionError if the schema cannot be enforced. */
+/**
+ * Builds the validator of a Standard Schema or a JSON Schema. `owner` names it in errors.
+ *
+ * @throws InvalidOptionError if the schema cannot be enforced.
+ */
 export function validatorOf<T, I = never>(owner: string, schema: unknown): Validator<T, I> {
   let mistake: string | null;
   try {
     if (isStandardSchema(schema)) return standardValidator(owner, schema);
     mistake = findSchemaMistake(schema);
-    if (mistake === null) JSON.stringify(schema); // the hash needs it
+    if (mistake === null) JSON.stringify(schema); // throws if the schema cannot be serialized for hashing
   } catch (error) {
     if (error instanceof InvalidOptionError) throw error;
     mistake = messageOf(error);
@@ -48,7 +52,7 @@ export function validatorOf<T, I = never>(owner: string, schema: unknown): Valid
   return jsonSchemaValidator(owner, schema as TSchema);
 }
 
-/** Compiled on first use. Takes the schema as it is. */
+/** A validator that is compiled on first use. The schema is not checked for mistakes. */
 export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema): Validator<T, I> {
   let compiled: Checker | null = null;
   const checker = (): Checker => (compiled ??= checking().Compile(schema));
@@ -77,8 +81,8 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
 }
 
 /**
- * Hosts validate a message again wherever it arrives, and only have what was stored: the schema's output. So an output is valid only
- * if the schema accepts it and leaves it as it is.
+ * Every host that receives a message validates it again, and sees only the schema's stored output. So an output is valid only if
+ * the schema accepts it and leaves it unchanged.
  */
 function standardValidator<T, I>(owner: string, standard: StandardSchema): Validator<T, I> {
   const schema = describeStandard(owner, standard);

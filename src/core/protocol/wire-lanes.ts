@@ -1,30 +1,34 @@
 /**
- * Where a payload is written to and read from: two lanes. Numbers, lengths and choices go into one, the characters of all
- * strings, in order, into the other; a message is then one UTF-8 conversion however many strings it has, which is most of what
- * writing and reading it costs. Both ends stop at the first problem and say what it is; neither throws, whatever the bytes.
+ * The low-level writer and reader of message payloads. A payload has two sections (*lanes*): one for numbers, lengths and tags,
+ * and one for the concatenated characters of all strings. A message thus needs only one UTF-8 conversion, which is the dominant
+ * cost. Both classes record the first problem instead of throwing.
  *
- * Whole numbers have one form only: seven bits a byte, low end first, no superfluous last byte.
+ * Unsigned integers are canonical LEB128 varints: seven bits per byte, least significant first, without a redundant last byte.
  */
 import { fromUtf8, isWellFormed, utf8Into } from '../kernel/index.ts';
 import { FRAME_BYTES_MAX, isShort, utf8Length } from './limits.ts';
 
 const BYTES_START = 64 * 1024;
-/** In place of a string's length: the string has no UTF-8 form, and follows as a JSON literal. No real length is this large. */
+/**
+ * A marker in place of a string's length. The string has a lone surrogate, so it follows as a JSON literal. No real length is
+ * this large.
+ */
 const ESCAPED = 2 ** 21;
 const NAME_SHOWN_MAX = 100;
-const BYTES_KEPT: number = 256 * 1024; // a writer stands ready for each peer: one large frame must not keep a megabyte for ever
+const BYTES_KEPT: number = 256 * 1024; // each peer has a writer, so a larger buffer is released on reset
 
+/** Writes a payload. Each write method returns false on failure and sets `problem`. */
 export class Writer {
   bytes: Uint8Array = new Uint8Array(BYTES_START);
-  /** Where the next byte goes. */
+  /** The offset of the next byte. */
   at = 0;
-  /** What the text lane holds so far. */
+  /** The text lane's content so far. */
   text = '';
-  /** Why the last write said no. */
+  /** Why the last write failed. */
   problem = '';
-  /** Where in the payload: `/orders/3/total`; '' for the whole. */
+  /** The location of the problem in the payload, such as `/orders/3/total`, or '' for the root. */
   path = '';
-  /** The reason was the bound: it may fit elsewhere. */
+  /** True if the failure was the size limit, so the message may fit in an empty frame. */
   overflow = false;
   readonly #bytesMax: number;
   #view = new DataView(this.bytes.buffer);
@@ -33,7 +37,7 @@ export class Writer {
     this.#bytesMax = bytesMax;
   }
 
-  /** Begins again at `at`, with what was written before that lost. */
+  /** Discards what was written and continues at offset `at`. */
   reset(at: number): void {
     if (this.bytes.length > BYTES_KEPT) this.#use(new Uint8Array(BYTES_START));
     this.at = at;
@@ -46,18 +50,18 @@ export class Writer {
     return false;
   }
 
-  /** What was refused stands under this name. */
+  /** Prepends a property name or index to the path of the problem. */
   within(name: string | number): false {
     this.path = `/${String(name).slice(0, NAME_SHOWN_MAX)}${this.path}`;
     return false;
   }
 
-  /** The problem with its place. */
+  /** The problem, prefixed with its path. */
   explain(): string {
     return this.path === '' ? this.problem : `${this.path}: ${this.problem}`;
   }
 
-  /** Makes room for `count` bytes; false where that passes the bound. Grows by doubling. */
+  /** Ensures space for `count` more bytes, doubling the buffer as needed. Returns false if that would exceed the limit. */
   reserve(count: number): boolean {
     const needed = this.at + count;
     if (needed <= this.bytes.length) return true;
@@ -82,7 +86,7 @@ export class Writer {
     return true;
   }
 
-  /** 0..2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1 as a varint. */
   whole(value: number): boolean {
     if (!this.reserve(8)) return false;
     let rest = value;
@@ -98,7 +102,7 @@ export class Writer {
     return true;
   }
 
-  /** A safe integer: the sign is the seventh bit of the first byte. */
+  /** Writes a safe integer. The first byte has six value bits, the sign (64) and the continuation flag (128). */
   signed(value: number): boolean {
     const size = Math.abs(value);
     const first = (size % 64) | (value < 0 ? 64 : 0);
@@ -108,7 +112,7 @@ export class Writer {
 
   double(value: number): boolean {
     if (!this.reserve(8)) return false;
-    this.#view.setFloat64(this.at, value + 0); // -0 is 0, as in JSON
+    this.#view.setFloat64(this.at, value + 0); // turns -0 into 0, as JSON does
     this.at += 8;
     return true;
   }
@@ -125,12 +129,12 @@ export class Writer {
     return this.whole(value.length);
   }
 
-  /** Empties the text lane to where the next byte goes; the number of bytes, or -1. */
+  /** Appends the text lane as UTF-8 and empties it. Returns the number of bytes written, or -1 on failure. */
   flushText(): number {
     const { text } = this;
     this.text = '';
     if (text === '') return 0;
-    // Three bytes for each code unit always suffice; only near the bound is it worth counting.
+    // Three bytes per code unit always suffice, so the exact length is needed only if the buffer is nearly full.
     if (this.at + text.length * 3 > this.bytes.length && !this.reserve(utf8Length(text))) return -1;
     const written = utf8Into(text, this.bytes.subarray(this.at));
     if (written !== text.length && /\p{Surrogate}/u.test(text)) {
@@ -142,7 +146,7 @@ export class Writer {
   }
 }
 
-/** Of a text that is not empty. A well-formed one neither begins with the second half of a surrogate pair nor ends with the first. */
+/** Whether a non-empty string starts or ends in the middle of a surrogate pair. */
 export function endsInHalf(text: string): boolean {
   return (text.charCodeAt(0) & 0xfc00) === 0xdc00 || (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800;
 }
@@ -154,14 +158,14 @@ export class Reader {
   readonly #bytes: Uint8Array;
   readonly #end: number;
   readonly #text: string;
-  /** Only then can a string begin or end inside a character. */
+  /** True if the text has non-ASCII characters. Only then can a string end inside a surrogate pair. */
   readonly #wide: boolean;
   #at: number;
   #textAt = 0;
-  /** Why reading stopped, '' while it goes well. Whoever loops asks; what is read afterwards means nothing. */
+  /** The first problem, or '' if there is none. Values read after a problem are meaningless, so loops must check it. */
   problem = '';
 
-  /** Numbers in [start, end), text in [textStart, textEnd). */
+  /** The number lane is the bytes [start, end), and the text lane is [textStart, textEnd). */
   constructor(bytes: Uint8Array, start: number, end: number, textStart: number, textEnd: number) {
     this.#bytes = bytes;
     this.#at = start;
@@ -183,12 +187,12 @@ export class Reader {
     this.#at = this.#end;
   }
 
-  /** Both lanes were used up and nothing went wrong. */
+  /** True if both lanes were read completely and without a problem. */
   get isDone(): boolean {
     return this.problem === '' && this.#at === this.#end && this.#textAt === this.#text.length;
   }
 
-  /** Bytes that are still to be read. */
+  /** The number of unread bytes in the number lane. */
   get left(): number {
     return this.#end - this.#at;
   }

@@ -1,7 +1,6 @@
 /**
- * Under which number each contract goes on the wire between hosts that speak the same ones; what two hosts make of different lists
- * is the registry's. A frame carries the fingerprint of the table that it was written with: a number is never read under another
- * table's meaning.
+ * The wire table, which numbers the contracts that two hosts share. `contract-registry.ts` negotiates that set. Each frame
+ * carries the fingerprint of its table, so a number is never decoded with the wrong table.
  */
 import { assert, canonicalJson, sha256, utf8 } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -10,7 +9,7 @@ import { compileShape, type Shape } from './wire.ts';
 
 export type Result<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly refusal: Refusal };
 
-export const CONTRACTS_MAX = 0xffff; // a number of 16 bits; 0 is a contract that was not agreed
+export const CONTRACTS_MAX = 0xffff; // numbers have 16 bits, and 0 marks a contract that was not negotiated
 export const FINGERPRINT_BYTES = 8;
 
 export interface WireEntry {
@@ -25,7 +24,7 @@ export class WireTable {
   readonly #entries: readonly WireEntry[];
   readonly #byType: ReadonlyMap<string, WireEntry>;
 
-  /** The order given does not matter. Two contracts of one name are a mistake of the caller. */
+  /** The order of `contracts` does not matter. Their types must be unique. */
   constructor(contracts: readonly Contract[]) {
     assert(contracts.length <= CONTRACTS_MAX, `a wire table holds at most ${CONTRACTS_MAX} contracts, not ${contracts.length}`);
     const sorted = contracts.toSorted((a, b) => (a.type < b.type ? -1 : 1));
@@ -40,7 +39,7 @@ export class WireTable {
     return this.#entries.length;
   }
 
-  /** The entry for exactly this contract: the same name under another hash is another contract. */
+  /** The entry with this type and hash. The same type with another hash is a different contract. */
   find(type: string, hash: string): WireEntry | undefined {
     const found = this.#byType.get(type);
     return found !== undefined && found.contract.hash === hash ? found : undefined;
@@ -57,7 +56,7 @@ function entry(number: number, contract: Contract): WireEntry {
     number,
     contract,
     get shape(): Shape {
-      return (shape ??= compileShape(contract)); // most hosts use few of the contracts that they know
+      return (shape ??= compileShape(contract)); // compiled lazily, because most hosts use few of their contracts
     },
   };
 }

@@ -1,40 +1,47 @@
 /**
- * The form of a payload on the wire, compiled once from the schema of its contract and frozen: both hosts have the schema, so
- * field names, types and the order of fields are never sent. Nothing is learned from traffic, so no message can change how
- * another one is read. What the schema leaves open (`Type.Any`, objects that are not closed, references) is written in a
- * generic form that describes itself.
+ * The binary encoding of payloads. A contract's schema is compiled once into a codec, its `Shape`. Both hosts have the schema, so
+ * field names, types and order are never sent. The encoding is stateless, so no message affects how another is read. Whatever the
+ * schema leaves open (`Type.Any`, open objects, references) uses a generic, self-describing form. `wire-lanes.ts` has the
+ * primitives.
  *
- *   integer    whole number; one byte of sign and six bits first unless the schema says that it is never negative
- *   number     8 bytes            string   length, characters in the text lane      boolean  1 byte      literal, null  nothing
- *   enum       its position       union    position of the first alternative that takes the value, then the value
- *   array      count, items       record   count, then key and value
- *   object     a bit for each optional field that is present, then the fields by name
+ *   integer        a varint, with a sign bit unless the schema excludes negative values
+ *   number         8 bytes
+ *   string         the length, with the characters in the text lane
+ *   boolean        1 byte
+ *   literal, null  nothing
+ *   enum           the value's index
+ *   union          the index of the first matching alternative, then the value
+ *   array          the count, then the items
+ *   record         the count, then each key and value
+ *   object         a presence bit for each optional field, then the fields sorted by name
  *
- * A value comes back as an equal value; what would not (undefined in an array, NaN, an unknown field of
- * a closed object) is refused when it is written. Whether a value keeps the contract's other promises is for `check`.
+ * A value that would not survive a round trip (undefined in an array, NaN, an unknown field of a closed object) is rejected when
+ * it is written. The schema's other constraints are left to the contract's `check`.
  */
 import { setField } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import { DEPTH_MAX, KEYS_MAX } from './limits.ts';
 import type { Reader, Writer } from './wire-lanes.ts';
 
-/** How one schema is written and read. */
+/** The encoder and decoder for one schema. */
 export interface Shape {
-  /** Bytes of the number lane that it takes at least: an array of nothing could claim a billion items. */
+  /**
+   * The fewest bytes that a value takes in the number lane. An array of zero-size items could otherwise claim a billion of them.
+   */
   readonly bytesMin: number;
   write(value: unknown, to: Writer): boolean;
-  /** Means nothing once `from.problem` is set. */
+  /** The result is meaningless once `from.problem` is set. */
   read(from: Reader): unknown;
 }
 
 const DEPTH_START = 2; // the envelope is the first level
 
-/** About 50 us for a contract of 15 fields: once for each contract and process. */
+/** Compiles a contract's codec. It takes about 50 µs for 15 fields, once per contract and process. */
 export function compileShape(contract: Contract): Shape {
   return shapeOf(contract.schema, DEPTH_START);
 }
 
-/** For a payload whose contract nobody agreed on. */
+/** The generic codec, for a payload whose contract was not negotiated. */
 export const ANY_SHAPE: Shape = {
   bytesMin: 1,
   write: (value, to) => writeAny(value, to, DEPTH_START),
@@ -54,7 +61,10 @@ interface Schema {
   readonly additionalProperties?: unknown;
 }
 
-/** What may stand beside the keywords above without changing the form: it only narrows what `check` takes. */
+/**
+ * The keywords that a compiled codec supports, including those that only affect validation. A schema with any other keyword uses
+ * the generic form.
+ */
 const NARROWS = new Set(
   (
     'type const enum anyOf items minimum properties required patternProperties additionalProperties title description default ' +
@@ -100,7 +110,7 @@ function isLiteral(value: unknown): value is Literal {
   );
 }
 
-/** One value of a few: its position; nothing where there is no choice. */
+/** Encodes one of a fixed set of values as its index. A single possible value takes no bytes. */
 function oneOf(values: readonly Literal[]): Shape {
   const position = new Map(values.map((value, i) => [value, i]));
   const silent = values.length === 1;
@@ -150,7 +160,7 @@ const STRING: Shape = {
   read: (from) => from.string(),
 };
 
-/** Alternatives are tried in order; what the failed ones left behind is taken back. */
+/** Tries the alternatives in order, and rolls back the output of each one that fails. */
 function anyOf(schemas: readonly unknown[], depth: number): Shape {
   const literals = schemas.map((each) => (each as Schema | null)?.const);
   if (schemas.length > 0 && literals.every(isLiteral)) return oneOf(literals);
@@ -189,10 +199,11 @@ function arrayOf(schema: Schema, depth: number): Shape {
     },
     read: (from) => {
       const count = from.whole();
-      if (count > from.left) from.refuse('it ends too early'); // each item has a byte: nobody makes us reserve what he did not send
+      // Each item takes at least a byte, so a forged count cannot force a large allocation.
+      if (count > from.left) from.refuse('it ends too early');
       if (from.problem !== '') return [];
       const out: unknown[] = [];
-      out.length = count; // at once: long columns would be copied as they grow
+      out.length = count; // preallocated, to avoid copying long arrays as they grow
       for (let i = 0; i < count && from.problem === ''; i++) out[i] = item.read(from);
       return out;
     },
@@ -229,7 +240,7 @@ interface Field {
   readonly name: string;
   readonly shape: Shape;
   readonly optional: boolean;
-  /** `toString` is there without having been sent. */
+  /** True if `Object.prototype` has this name, such as `toString`, so that only an own property counts as present. */
   readonly inherited: boolean;
 }
 
@@ -283,7 +294,7 @@ function closedObject(fields: readonly Field[]): Shape {
   };
 }
 
-/** Looks at no value: nearly always enough. */
+/** A fast count that includes keys with undefined values. It nearly always equals `countFields`. */
 function countKeys(object: Record<string, unknown>): number {
   let count = 0;
   for (const _ in object) count += 1;
@@ -334,10 +345,10 @@ function readFields(from: Reader, read: () => unknown): Record<string, unknown> 
   return out;
 }
 
-/** Anything that JSON can say, each value behind a byte that says what it is. */
+/** The type tags of the generic form, in which each JSON value is preceded by one tag byte. */
 const TAGS = { null: 0, false: 1, true: 2, integer: 3, double: 4, string: 5, array: 6, object: 7 } as const;
 
-/** Depth is counted while writing and reading, because no schema bounds it. */
+/** The generic codec. It checks the nesting depth at run time, because no schema bounds it. */
 function generic(depth: number): Shape {
   return {
     bytesMin: 1,

@@ -1,27 +1,26 @@
 /**
- * What a witness does with the checkpoints of a log that is not its own: it countersigns only what continues everything it has seen
- * of that log, from the log itself or from other witnesses. Pure: it keeps what it is handed and sends nothing.
- * A log that was cut, rewritten or shown differently to different witnesses cannot continue both; the two signed texts that
- * contradict each other are the evidence, for everybody who knows the log's key.
+ * The decision logic of a witness, which countersigns the checkpoints of another host's Merkle log (C2SP tlog-witness; RFC 9162,
+ * section 2.1.4). A witness signs only a checkpoint that extends every checkpoint that it has seen of that log, directly or
+ * through other witnesses. A log that was truncated, rewritten or shown in two versions fails this test, and the two
+ * contradictory signed checkpoints prove it. The outcomes are:
  *
- *   log ── checkpoint, a proof from each size asked for ──▶ witness        continued: countersigned, and the only one kept
- *                                                            │  ▲          unproven: asked for proofs, nothing is signed
- *                 checkpoints other witnesses were shown ────┘  └── split: never signed again
- *
- * Source: C2SP tlog-witness; RFC 9162, 2.1.4.
+ * - `continued`: the witness countersigns, and keeps only this checkpoint.
+ * - `late`: the checkpoint is outdated and is ignored.
+ * - `unproven`: the witness asks for consistency proofs and signs nothing.
+ * - `split`: the witness never signs for this log again.
  */
 import { equalBytes, utf8 } from '../kernel/index.ts';
 import { checkConsistency, merkleLeaf, MerkleRange } from '../structures/merkle.ts';
 import { type Checkpoint, checkpointText } from './checkpoint.ts';
 import type { Hash } from './ledger.ts';
 
-/** A checkpoint of a log with its signed text: opened by whoever hands it in. */
+/** A checkpoint with its signed text. The caller has verified the signature. */
 export interface Sighting {
   readonly checkpoint: Checkpoint;
   readonly note: string;
 }
 
-/** That the offered log continues the one of `before` entries. */
+/** A consistency proof that the offered log extends the log of `before` entries. */
 export interface Continuation {
   readonly before: number;
   readonly path: readonly Uint8Array[];
@@ -29,13 +28,13 @@ export interface Continuation {
 
 export type Judged =
   | { readonly kind: 'continued' }
-  /** Older than what is known: late, or a log that answers from a copy. Nothing is learnt from it. */
+  /** The checkpoint is smaller than a known one, because it was delayed or came from a stale copy. */
   | { readonly kind: 'late' }
-  /** Sizes from which a proof is missing. */
+  /** `from` lists the sizes from which a proof is missing. */
   | { readonly kind: 'unproven'; readonly from: readonly number[] }
   | { readonly kind: 'split'; readonly known: Sighting; readonly detail: string };
 
-/** Whether the log that `offered` signs continues every one of `known`, all of the same log. */
+/** Decides whether `offered` extends every checkpoint in `known`. All must be of the same log. */
 export function judgeCheckpoint(
   known: readonly Sighting[],
   offered: Checkpoint,
@@ -69,7 +68,10 @@ export function judgeCheckpoint(
   return from.length > 0 ? { kind: 'unproven', from } : { kind: 'continued' };
 }
 
-/** Why no honest log signs both, as far as the two texts show it; null: they may belong together. Symmetric. */
+/**
+ * Explains why the two checkpoints cannot both come from an append-only log. Returns null if that cannot be shown without a
+ * proof. Symmetric.
+ */
 function contradiction(a: Checkpoint, b: Checkpoint): string | null {
   if (a.size === b.size) return equalBytes(a.root, b.root) ? null : `two logs of ${a.size} entries have different roots`;
   if (a.at === undefined || b.at === undefined) return null;
@@ -78,7 +80,7 @@ function contradiction(a: Checkpoint, b: Checkpoint): string | null {
   return `it had ${longer.size} entries at ${longer.at} and ${shorter.size} at ${shorter.at}: it was truncated`;
 }
 
-/** The root over what each log of a fleet was last, in the order of their origins: one short text for all of them. */
+/** A Merkle root over the latest checkpoint of each log, sorted by origin, so that one hash commits to all logs of a fleet. */
 export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
   for (const one of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
