@@ -1,28 +1,28 @@
 /**
- * Guardrail packs: risk limits as people keep them in TOML, in the shape of `trading_risk_v1.toml`. Each key becomes a Cedar
- * `forbid` whose id names pack and key, and each number is kept beside it, because a policy says yes or no and a trim needs to
- * know how much. An unknown key, a number that ten-thousandths cannot hold and a missing reviewer refuse the pack.
+ * Guardrail packs: trading risk limits written in TOML, such as `trading_risk_v1.toml`. Each key becomes a Cedar `forbid` whose
+ * id names the pack and the key. The numeric limits are kept too, so that the gate can *trim* an order down to them. A pack is
+ * rejected if it has an unknown key, a number with more than four decimal places, or no owner.
  *
- * A pack guards the actions of the group `Action::"guarded"`, its hedging section those of `Action::"hedging"`; the schema says
- * which these are. What an action is to be judged by has to be in its input: a missing field is an error, and that denies.
+ * A pack applies to the actions in the group `Action::"guarded"`, and its hedging section to those in `Action::"hedging"`. The
+ * schema defines these groups. An action whose input lacks a limited field is denied.
  */
 import { decimal } from './extensions.ts';
 import type { Millis } from '../kernel/index.ts';
 import { decimalText, EvaluationError } from './values.ts';
 
-const SYMBOLS_MAX = 1_000; // instruments of one pack
+const SYMBOLS_MAX = 1_000; // the most instruments in one pack
 const REVIEW_DAYS_MAX = 366;
 const DAY_MS = 86_400_000;
 
 export interface PackLimit {
-  /** `<pack>/<section>.<key>`, as the forbid is called. */
+  /** The id of the generated `forbid`: `<pack>/<section>.<key>`. */
   readonly id: string;
-  /** Of the action's input. */
+  /** The limited field of the action's input. */
   readonly field: string;
-  /** Ten-thousandths. */
+  /** The limit, in ten-thousandths. */
   readonly max: bigint;
   readonly symbol: string | null;
-  /** What is made smaller when the limit is passed: the field itself, the size that it grows with, or nothing. */
+  /** What is reduced if the limit is exceeded: the field itself, the `size` that it scales with, or nothing. */
   readonly trims: 'field' | 'size' | 'nothing';
   readonly group: 'guarded' | 'hedging';
 }
@@ -31,13 +31,13 @@ export interface GuardrailPack {
   readonly name: string;
   readonly owner: string;
   readonly reviewCadenceDays: number;
-  /** Day of the last review, at its beginning in UTC. */
+  /** The start of the day of the last review, in UTC. */
   readonly lastReview: Millis;
   readonly limits: readonly PackLimit[];
   readonly requireStopLoss: boolean;
-  /** What a breach of it asks for; the halt itself is no policy. */
+  /** Whether a breach should trigger a halt. The gate only reports the breach, and the host halts. */
   readonly haltOnBreach: boolean;
-  /** What else the pack says, by `<section>.<key>`: for flows and alerts, not for decisions. */
+  /** The pack's other settings, by `<section>.<key>`. Flows and alerts read them, but policies do not. */
   readonly settings: Readonly<Record<string, string | boolean>>;
 }
 
@@ -62,7 +62,7 @@ const NUMBERS = new Set(['alerts.p95_latency_ms_threshold']);
 const HEAD = new Set(['name', 'owner', 'review_cadence_days', 'last_review', 'opa_bundle']);
 const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'alerts']);
 
-/** `toml` is the parsed file: dates as text, integers and floats as numbers. */
+/** Validates a pack. `toml` is the parsed file, with dates as strings. */
 export function readPack(toml: unknown): PackResult {
   const problems: string[] = [];
   if (!isTable(toml)) return { ok: false, problems: ['a pack must be a TOML table'] };
@@ -136,17 +136,17 @@ export function packPolicies(pack: GuardrailPack): string {
   return rules.join('\n');
 }
 
-/** Groups of actions that it says anything about. */
+/** The action groups that the pack has rules for. */
 export function guardedBy({ limits, requireStopLoss }: GuardrailPack): ReadonlySet<PackLimit['group']> {
   return new Set([...limits.map(({ group }) => group), ...(requireStopLoss ? (['guarded'] as const) : [])]);
 }
 
-/** When its review is due. Past it, what the pack guards is denied. */
+/** When the pack's review is due. From then on, the actions that it guards are denied. */
 export function reviewDue(pack: GuardrailPack): Millis {
-  return pack.lastReview + (pack.reviewCadenceDays + 1) * DAY_MS; // the last day counts to its end
+  return pack.lastReview + (pack.reviewCadenceDays + 1) * DAY_MS; // includes the whole last day
 }
 
-/** What a pack means, in a form that canonical JSON holds. */
+/** The pack in a form that canonical JSON can hash. */
 export function canonicalPack(pack: GuardrailPack): unknown {
   const limits = pack.limits.map((each) => ({ ...each, max: decimalText(each.max) })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return { ...pack, limits };
@@ -160,7 +160,7 @@ function isWhole(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value);
 }
 
-/** A TOML number, or a decimal as text, exactly. */
+/** Converts a TOML number or a decimal string exactly. Returns null if it is negative or invalid. */
 function tenThousandths(value: unknown): bigint | null {
   if (typeof value !== 'number' && typeof value !== 'string') return null;
   const text = String(value);

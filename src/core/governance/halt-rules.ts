@@ -1,27 +1,27 @@
 /**
- * Halts that nobody has to ask for: what hosts saw, held against rules that are data. What can only be wrong halts at once; what
- * may be one bad reading takes several reports from different sources; a person's credential that behaves unlike a person freezes
- * until that person has said so again. Decides and remembers for minutes; others sign, write and enforce.
+ * Decides on automatic halts by applying rules to what hosts observe. An unambiguous violation halts at once. One that could be a
+ * false reading needs several reports from different sources. An operator's credential that is used abnormally triggers a freeze.
+ * The watchdog keeps only a few minutes of state, and the caller signs, stores and enforces the halts.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Observed } from '../ports/index.ts';
 import { SlidingCounts } from '../structures/index.ts';
 
 export interface BreachRule {
-  /** Reports in a row of minutes, and different sources among them. */
+  /** The reports needed within `HaltRules.within`, and the number of different sources among them. */
   readonly reports: number;
   readonly sources: number;
 }
 
 export interface HaltRules {
-  /** By the name of the breach; `other` for all that is not named. */
+  /** By the name of the breach. `other` is the default rule. */
   readonly breaches: Readonly<Record<string, BreachRule>>;
   readonly within: Millis;
   readonly commands: {
-    /** Of one person in a minute: more than `times` their usual, and never below `min`. */
+    /** An operator's commands in one minute trigger a freeze if they exceed both `times` their usual rate and `min`. */
     readonly times: number;
     readonly min: number;
-    /** Domains in which only agents ask for something; under a person's name it is somebody else. */
+    /** Contract domains that only agents use. Such a message under an operator's name suggests a stolen credential. */
     readonly agentsOnly: readonly string[];
   };
 }
@@ -36,18 +36,18 @@ export const HALT_RULES: HaltRules = {
   within: 60_000,
   commands: {
     times: 10,
-    min: 60, // one a second, for a minute: nobody types that
+    min: 60, // one a second for a minute, which is faster than a person types
     agentsOnly: ['order', 'portfolio', 'hedger', 'execution'],
   },
 };
 
 const MINUTE: Millis = 60_000;
-const PEOPLE_MAX = 1024; // who speaks with a person's credential; beyond it the longest silent is forgotten
+const PEOPLE_MAX = 1024; // the most operators to track; the least recently active one is evicted
 const BREACHES_MAX = 1024;
 
 export interface AutomaticHalt {
   readonly level: 'FROZEN' | 'REDUCING' | 'HALTED' | 'KILLED';
-  /** null = whatever the host that saw it does. */
+  /** The scope to halt, or null for the host that made the observation. */
   readonly scope: string | null;
   readonly rule: string;
   readonly reason: string;
@@ -55,7 +55,7 @@ export interface AutomaticHalt {
 
 interface Person {
   readonly minute: SlidingCounts;
-  /** Commands a minute, as it was over the last ones. */
+  /** A moving average of commands per minute. */
   usual: number;
   since: Millis;
 }
@@ -74,7 +74,7 @@ export class HaltWatchdog {
     this.#rules = rules;
   }
 
-  /** null = nothing that calls for a halt. `now` never decreases. */
+  /** Returns the halt that an observation triggers, or null. `now` must never decrease. */
   see(seen: Observed, now: Millis): AutomaticHalt | null {
     if (seen.kind === 'asked') return { ...seen, rule: 'asked', reason: `${seen.by}: ${seen.reason}` };
     return seen.kind === 'command' ? this.#command(seen, now) : this.#breach(seen, now);
@@ -89,7 +89,7 @@ export class HaltWatchdog {
       return freeze('unusual-command', `${by} said ${name}, which only agents say`);
     const person = this.#person(by, now);
     if (now - person.since >= MINUTE) {
-      // A flood teaches no more than what is allowed, so it never becomes usual.
+      // Cap each sample at `min`, so that a flood cannot raise the usual rate.
       person.usual += (Math.min(person.minute.sum(0, now), min) - person.usual) / 10;
       person.since = now;
     }

@@ -1,4 +1,7 @@
-/** The room `governance`: what may be done, by whom, within which limits. */
+/**
+ * Governance: compiled Cedar policies and the gate that applies them, guardrail packs, capabilities, policy activation, and the
+ * rules for alerts and automatic halts.
+ */
 export {
   type Alert,
   ALERT_INTERVAL,

@@ -1,12 +1,12 @@
 /**
- * What the operators of a compiled policy do at run time. Compiled policies call these and nothing else; each checks the types it
- * needs and fails with an EvaluationError where Cedar's evaluator would. Source: docs.cedarpolicy.com, "Operators and functions".
+ * The runtime functions that compiled policies call, one for each Cedar operator (docs.cedarpolicy.com, "Operators and
+ * functions"). Each checks its operand types and throws `EvaluationError` where Cedar's evaluator would fail.
  */
 import type { EntityData, EntityStore } from './entities.ts';
 import { asSet, orderable } from './extensions.ts';
 import { EntityRef, equal, fail, long, type Long, type RecordValue, SetValue, typeName, type Value } from './values.ts';
 
-/** A request with what most policies look up already at hand. */
+/** A request, with the principal's entity data already looked up because most policies need it. */
 export interface Question {
   readonly principal: EntityRef;
   readonly action: EntityRef;
@@ -110,7 +110,7 @@ function lessOrEqual(a: Value, b: Value): boolean {
   return left <= right;
 }
 
-/** Sums of safe integers are exact while they are safe themselves; the rest goes through bigint. */
+/** The arithmetic operators use numbers while the result is a safe integer, and bigints otherwise. */
 function add(a: Value, b: Value): Long {
   if (typeof a === 'number' && typeof b === 'number' && Number.isSafeInteger(a + b)) return a + b;
   return long(asLong(a) + asLong(b), 'an addition');
@@ -148,7 +148,10 @@ function isEmpty(a: Value): boolean {
   return asSet(a).size === 0;
 }
 
-/** The literal parts between wildcards; the first and the last are anchored. Linear, nothing backtracks. */
+/**
+ * A `like` pattern, as the literal parts between its wildcards. The first and last parts are anchored, and matching never
+ * backtracks.
+ */
 export interface Pattern {
   readonly parts: readonly string[];
 }
@@ -177,7 +180,7 @@ function recordOf(names: readonly string[], ...values: Value[]): RecordValue {
   return new Map(names.map((name, i) => [name, values[i]!]));
 }
 
-/** Everything that compiled code may name. */
+/** The functions that generated code can call. `compile.ts` refers to them by these names, in strings. */
 export const OPERATORS: Readonly<Record<string, unknown>> = {
   bool,
   entity,

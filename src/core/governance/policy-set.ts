@@ -1,6 +1,6 @@
 /**
- * A policy set: policies, schema, guardrail packs, contracts and the entities that say who has which role, compiled, under one
- * hash. The hash is of what the set means: layout, comments and the order of policies do not change it, everything else does.
+ * A policy set: compiled policies with their schema, guardrail packs, contracts, reviewers, and the entities that assign roles.
+ * One hash identifies the set. Formatting, comments and the order of policies do not affect it, but any other change does.
  */
 import { assert, canonicalJson, sha256Hex } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
@@ -16,16 +16,16 @@ import { EvaluationError, showValue } from './values.ts';
 const PACKS_MAX = 100;
 
 export interface PolicySetInput {
-  /** Those of the packs included: `guardrailPolicies` wrote them, Cedar's parser read them. */
+  /** All policies, including those that `guardrailPolicies` generated, as parsed by Cedar. */
   readonly policies: readonly PolicySource[];
   /** Cedar's JSON form. */
   readonly schema: unknown;
   readonly packs: readonly GuardrailPack[];
   /** Cedar's JSON form of the entities that every request sees. */
   readonly entities: unknown;
-  /** Who may sign the set that comes after this one. */
+  /** The reviewers who may sign the next set. */
   readonly reviewers: readonly Reviewer[];
-  /** What hosts may say from then on; none = whatever their code says. */
+  /** The contracts that hosts may use under this set. If it is empty, any contract is allowed. */
   readonly contracts: readonly Contract[];
 }
 
@@ -39,7 +39,7 @@ export interface PolicySet {
   readonly limits: readonly PackLimit[];
   readonly entities: EntityStore;
   readonly types: SchemaTypes;
-  /** By the key of an action: fields of its input that are decimals. */
+  /** The decimal fields of each action's input, by the action's key. */
   readonly decimals: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
@@ -52,7 +52,7 @@ export function guardrailPolicies(packs: readonly GuardrailPack[]): string {
   return packs.map(packPolicies).join('\n');
 }
 
-/** Refuses what cannot be compiled or read; never guesses. */
+/** Compiles a policy set. Returns the problems if a policy or an entity is invalid. */
 export function makePolicySet(input: PolicySetInput): PolicySetResult {
   const { policies, schema, packs, entities, reviewers, contracts } = input;
   assert(packs.length <= PACKS_MAX, `a policy set has at most ${PACKS_MAX} packs`);
@@ -89,7 +89,7 @@ export function entityTypeErrors({ entities }: PolicySet): string[] {
   });
 }
 
-/** What a set is called: the hash of its meaning. Compiles nothing. */
+/** Computes the hash that identifies a set, without compiling it. */
 export function policySetHash({ policies, schema, packs, entities, reviewers, contracts }: PolicySetInput): string {
   const sorted = policies.map(({ id, json }) => ({ id, json })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   const says = Object.fromEntries(contracts.map(({ type, hash }) => [type, hash]));
@@ -97,7 +97,7 @@ export function policySetHash({ policies, schema, packs, entities, reviewers, co
   return sha256Hex(canonicalJson(plain(all)));
 }
 
-/** Longs beyond 2^53 are bigint after exact reading; canonical JSON holds them as text with a mark of their own. */
+/** Replaces each bigint (a long beyond 2^53) with `{ Long: "..." }`, so that canonical JSON can represent it. */
 function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return { Long: String(value) };
   if (Array.isArray(value)) return value.map(plain);

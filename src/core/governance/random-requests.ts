@@ -1,6 +1,7 @@
 /**
- * Random requests of a schema, for the comparison with the Cedar engine before a set comes into force. Values are taken from what
- * the policies themselves compare with, one more and one less, because that is where two evaluators would differ.
+ * Generates random requests for a schema, to compare the compiled policies with the Cedar engine before a set is activated.
+ * Values are drawn from the constants in the policies and their neighbours, because evaluators are most likely to differ at those
+ * boundaries.
  */
 import type { Random } from '../kernel/index.ts';
 
@@ -32,7 +33,7 @@ interface Namespace {
   >;
 }
 
-/** In Cedar's JSON form. Its entities take the place of those of the set with the same name. */
+/** A request in Cedar's JSON form. Its entities override those of the set with the same id. */
 export interface RandomRequest {
   readonly principal: Uid;
   readonly action: Uid;
@@ -45,7 +46,7 @@ interface Uid {
   readonly id: string;
 }
 
-const DEPTH_MAX = 6; // of values in values
+const DEPTH_MAX = 6; // nesting of generated values
 const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
   decimal: ['0.0', '1.0', '-1.0', '0.0001', '922337203685477.5807'],
   ipaddr: ['10.0.0.1', '127.0.0.1', '::1', '10.0.0.0/8'],
@@ -54,7 +55,7 @@ const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
 };
 const CONSTRUCTOR: Readonly<Record<string, string>> = { ipaddr: 'ip' };
 
-/** What the policies compare with, from their JSON form. */
+/** The constants that occur in the policies and entities. */
 interface Constants {
   readonly longs: Set<number>;
   readonly texts: Set<string>;
@@ -88,7 +89,10 @@ function addTo(map: Map<string, Set<string>>, name: string, value: string): void
   map.set(name, (map.get(name) ?? new Set()).add(value));
 }
 
-/** `draw` gives a new request each time. Null where the schema has no action that applies to anything. */
+/**
+ * Returns a function that generates a new request on each call, or null if the schema has no action with both principal and
+ * resource types.
+ */
 export function randomRequests(
   schema: unknown,
   policies: readonly unknown[],

@@ -1,7 +1,7 @@
 /**
- * Contracts that a policy set names. What two reviewers signed is what agents may say: nobody changes it alone, nor opens by a word
- * in the code what was gated. Says what a change does to those who speak the edition before, and which contracts of a host nobody
- * reviewed. Pure; who refuses to start is the runtime's business.
+ * The contracts that a policy set pins. Agents may use only the versions that two reviewers signed, so one person cannot change a
+ * contract or remove its `gated` risk in code. This module checks the compatibility of changes, and finds a host's unreviewed
+ * contracts. The runtime then refuses to start such a host.
  */
 import { InvalidOptionError } from '../kernel/index.ts';
 import { type Bump, compareEditions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
@@ -30,7 +30,7 @@ export function readContract(json: unknown): ReadContract {
     const said = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
     const known = Object.fromEntries(Object.entries(said).filter(([, value]) => value !== undefined));
     const contract = restoreContract(type, jsonSchema, known);
-    contract.check(null); // compiles it
+    contract.check(null); // forces compilation, which may throw
     return { ok: true, contract };
   } catch (error) {
     if (!(error instanceof Error)) throw error;
@@ -42,11 +42,11 @@ export interface ContractChange {
   readonly before: Contract | null;
   readonly after: Contract;
   readonly bump: Bump;
-  /** Why it may not follow the edition in force; null = it may. */
+  /** Why it may not replace the active version, or null if it may. */
   readonly problem: string | null;
 }
 
-/** What is new or differs. A change that breaks anybody needs a new version, any other a higher minor. */
+/** Lists the new and changed contracts. A breaking change needs a new major version, and any other change a higher `minor`. */
 export function contractChanges(before: readonly Contract[], after: readonly Contract[]): readonly ContractChange[] {
   return after.flatMap((contract): ContractChange[] => {
     const old = before.find(({ type }) => type === contract.type);
@@ -66,8 +66,10 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
   });
 }
 
-/** Of what a host would speak, what differs from the contracts in force or, where it is none of Skein's own, is not among them.
- *  `succeeds`: it is Skein's own compatible successor of the edition that was reviewed. */
+/**
+ * Selects the contracts in `spoken` that differ from their reviewed version, or that were never reviewed and are not built in
+ * (`own`). `succeeds` exempts a built-in contract that is a compatible successor of the reviewed version.
+ */
 export function unreviewedContracts(
   inForce: readonly Contract[],
   spoken: readonly Contract[],

@@ -53,7 +53,7 @@ const BUILT_IN = new Map<string, DeclaredType>([
 
 const qualify = (namespace: string, name: string): string => (namespace === '' ? name : `${namespace}::${name}`);
 
-/** `schema` has been accepted by Cedar's own parser. */
+/** Resolves all declared types. `schema` must already have been accepted by Cedar's own parser. */
 export function schemaTypes(schema: unknown): SchemaTypes {
   const namespaces = Object.entries(schema as Readonly<Record<string, NamespaceJson>>);
   const declared = <T>(pick: (json: NamespaceJson) => Readonly<Record<string, T>> | undefined): Map<string, [string, T]> =>
@@ -74,7 +74,7 @@ export function schemaTypes(schema: unknown): SchemaTypes {
       const common = commonTypes.get(full);
       if (common !== undefined) {
         if (!resolved.has(full)) {
-          resolved.set(full, null); // ends a cycle
+          resolved.set(full, null); // a placeholder that breaks reference cycles
           resolved.set(full, resolve(common[1], common[0]));
         }
         return resolved.get(full) ?? null;

@@ -1,4 +1,4 @@
-/** What the rest of the room takes from a schema in Cedar's JSON form: the groups of actions, and which inputs are decimals. */
+/** Extracts the action hierarchy and the decimal input fields from a schema in Cedar's JSON form. */
 import type { EntityInput } from './entities.ts';
 import { inputType, type SchemaTypes } from './schema-types.ts';
 import { EntityRef, type RecordValue } from './values.ts';
@@ -13,7 +13,7 @@ interface Namespace {
   readonly actions?: Readonly<Record<string, SchemaAction>>;
 }
 
-/** The schema has been accepted by Cedar's own reader, so its shape is known. */
+/** Lists the schema's actions. Cedar's own parser has accepted the schema, so the cast is safe. */
 function actionsIn(schema: unknown): readonly { readonly ref: EntityRef; readonly action: SchemaAction }[] {
   return Object.entries(schema as Readonly<Record<string, Namespace>>).flatMap(([namespace, common]) => {
     const type = namespace === '' ? 'Action' : `${namespace}::Action`;

@@ -1,7 +1,7 @@
 /**
- * Reads values as the schema declares them, as Cedar does: `{type, id}` is an entity, and text or `{fn, arg}` is an extension
- * value, at any depth. A value of another type than declared would make `==` and `contains` silently false and so switch a
- * `forbid` off. Reading such an attribute is therefore an evaluation error, which denies.
+ * Converts values to the types that the schema declares, as Cedar does. At any depth, `{type, id}` becomes an entity, and a
+ * string or `{fn, arg}` an extension value. A value of the wrong type would make `==` and `contains` silently false, and so
+ * disable a `forbid`. Reading such an attribute is therefore an evaluation error, which denies the request.
  */
 import { type EntityInput, readEntityRef } from './entities.ts';
 import { decimal, EXTENSION_FUNCTIONS } from './extensions.ts';

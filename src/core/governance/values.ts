@@ -1,7 +1,7 @@
 /**
- * The values that policies compare: Cedar's, as plain JavaScript. A long is a number while it is a safe integer and a bigint
- * beyond, never both, so that `===` is equality. A fraction in a payload is a decimal; `readValue` refuses one. Nothing is ever
- * converted from one type to another. Source: docs.cedarpolicy.com, "Data types".
+ * Cedar's data types as JavaScript values (docs.cedarpolicy.com, "Data types"). A long is a number if it is a safe integer and a
+ * bigint otherwise, so `===` compares longs correctly. A fractional number in a payload becomes a decimal, but `readValue`
+ * rejects one. There are no implicit conversions.
  */
 import { assert } from '../kernel/index.ts';
 
@@ -10,11 +10,11 @@ export type Value = boolean | Long | string | EntityRef | SetValue | RecordValue
 export type Extension = Decimal | Datetime | Duration | IpAddress;
 export type RecordValue = ReadonlyMap<string, Value>;
 
-/** Thrown inside a policy: it says nothing about the request, and the whole decision becomes a denial. */
+/** Thrown when a policy cannot be evaluated. The request is then denied. */
 export class EvaluationError {
   readonly message: string;
   constructor(message: string) {
-    this.message = message; // not an Error: a stack would cost more than the decision, and no code is at fault
+    this.message = message; // not an Error, because capturing a stack would cost more than the decision
   }
 }
 
@@ -25,7 +25,7 @@ export function fail(message: string): never {
 export class EntityRef {
   readonly type: string;
   readonly id: string;
-  /** The same for equal references; a type has no zero byte. */
+  /** Equal for equal references. The separator is safe because a type name cannot contain a NUL. */
   readonly key: string;
   constructor(type: string, id: string) {
     this.type = type;
@@ -60,7 +60,7 @@ export function isLessDecimal(a: Decimal, b: Decimal): boolean {
 }
 
 export class Datetime {
-  /** Since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly ms: bigint;
   constructor(ms: bigint) {
     this.ms = ms;
@@ -87,7 +87,7 @@ export class IpAddress {
 
 type Plain = boolean | Long | string;
 
-/** A set without order or doubles. What is plain is looked up as itself, the rest by its canonical text. */
+/** An unordered set without duplicates. Primitives are stored directly, and other values under their canonical text. */
 export class SetValue {
   readonly #plain = new Set<Plain>();
   readonly #rest = new Map<string, Value>();
@@ -112,7 +112,7 @@ export class SetValue {
   }
 }
 
-/** Equal values have one text, different ones never the same. */
+/** A canonical text that is equal exactly for equal values. */
 export function keyOf(value: Value): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value !== 'object') return String(value);
@@ -129,7 +129,7 @@ export function keyOf(value: Value): string {
   return `r{${fields.toSorted((a, b) => (a < b ? -1 : 1)).join()}}`;
 }
 
-/** Values of different types are unequal; that is no error. */
+/** Values of different types are unequal, which is not an error. */
 export function equal(a: Value, b: Value): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object') return false;
@@ -152,19 +152,19 @@ export function typeName(value: Value): string {
 const LONG_MAX = 2n ** 63n - 1n;
 const LONG_MIN = -(2n ** 63n);
 
-/** Whether a signed number of 64 bits can hold it. */
+/** Whether the value fits a signed 64-bit integer. */
 export function fitsLong(value: bigint): boolean {
   return value >= LONG_MIN && value <= LONG_MAX;
 }
 
-/** The one form of a long; `what` names the operation that left the range. */
+/** Normalizes a long to a number if it is safe. `what` names the operation in the overflow error. */
 export function long(value: bigint, what: string): Long {
   if (!fitsLong(value)) fail(`integer overflow in ${what}`);
   const small = Number(value);
   return Number.isSafeInteger(small) ? small : value;
 }
 
-/** A value as text that a person can read, for explanations; at most `max` characters. */
+/** Formats a value for explanations, truncated after `max` characters. */
 export function showValue(value: Value, max = 200): string {
   const text =
     value instanceof EntityRef

@@ -12,10 +12,10 @@ export class ActorSlot {
   readonly #context: { -readonly [K in keyof Context]: Context[K] };
   readonly #collector: Collector;
   readonly #journaled: boolean;
-  /** The ids that the current input has drawn. */
+  /** The ids that were generated while handling the current input. */
   #ids: Id[] = [];
 
-  /** `journaled`: the journal needs the ids that each input draws. */
+  /** If `journaled` is set, the ids that each input generates are recorded for the journal. */
   constructor(
     room: Room,
     of: { readonly random: Random; readonly host: string; readonly incarnation: number },
@@ -39,7 +39,7 @@ export class ActorSlot {
     this.#collector.end();
   }
 
-  /** Returns the ids that the actor drew, or null without a journal. Throws if the actor does. */
+  /** Returns the ids that the actor generated, or null without a journal. Throws if the actor does. */
   handle(input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;

@@ -17,7 +17,7 @@ import type { HostOptions } from './options.ts';
 export interface Target {
   readonly contract: Contract;
   readonly room: string;
-  /** Its `sender` has to be its source. */
+  /** Whether the payload's `sender` field must match the envelope's source. */
   readonly namesSender: boolean;
   /** The metric for the latency from a message's time until it is durable. */
   readonly durableMs: string;

@@ -3,8 +3,8 @@
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 
-const STEERED_PPM = 500; // as far as a time daemon slews
-const DRIFT_PPM = 100; // of an ordinary oscillator, on top of it
+const STEERED_PPM = 500; // the fastest rate at which a time daemon slews the clock
+const DRIFT_PPM = 100; // the additional drift of an ordinary oscillator
 const ROUNDING: Millis = 2; // both clocks are read in whole milliseconds, one after the other
 
 export class ClockSteps {

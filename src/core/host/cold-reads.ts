@@ -1,6 +1,7 @@
 /**
- * Reads of cold records within one incarnation of a host. The store only has to show what was durable when it was asked. Newer
- * writes stay in an overlay, which is applied when the answer is handled, so an answer is never stale.
+ * Reads of cold records (those that stay in the store until they are requested) within one incarnation of a host. The store only
+ * has to return what was durable when it was queried. Newer writes stay in an overlay, which is applied when the result is
+ * handled, so a result is never stale.
  */
 import { PassingMap } from '../kernel/index.ts';
 import { compareKeys, isInRange } from '../ports/cold-records.ts';
@@ -23,11 +24,11 @@ export interface ReadResult<T> {
   readonly records: readonly StoredWrite[];
 }
 
-/** `T` identifies who is waiting for a read. */
+/** `T` identifies the reader that is waiting for a result. */
 export class ColdReads<T> {
   readonly #store: Store;
   readonly #answered: (error: StoreError | null) => void;
-  /** By room and table. */
+  /** By actor and table. */
   readonly #overlays = new Map<string, Map<string, Overlay>>();
   /** Reads by their number, from `#handled` to `#requested`. */
   readonly #reads = new PassingMap<number, Read<T>>();

@@ -30,7 +30,8 @@ export class Collector {
       },
       send: (draft) => {
         const { sends } = this.#unlessLoading('send');
-        // What cannot be written fails here, where the input that caused it is known; so does a payload.
+        // Serialize now, so that a value that is not JSON fails while its input is known. `perform` does the same with its
+        // payload.
         let data: string | null = null;
         if (draft.contract.durability === 'durable') data = canonicalJson(draft.data);
         else assertCanonical(draft.data);

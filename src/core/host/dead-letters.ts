@@ -13,7 +13,7 @@ const CHARS_MAX = 64 * 1024 * 1024; // bounds their memory
 const MESSAGE_CHARS_MAX = 20 * 1024 * 1024; // above the largest payload; escaped, it still fits in a record of the host
 const HISTORY_MAX = 16;
 const PAGE_MAX = 100;
-const PAGE_CHARS_MAX = 256 * 1024; // what one answer may hold
+const PAGE_CHARS_MAX = 256 * 1024; // the size limit of one page
 const DETAIL_MAX = 4000;
 
 type NewLetter = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;

@@ -1,11 +1,11 @@
 /**
- * Idempotency keys of durable messages that were handled, with their answers. A key is written in the transaction of its message and
- * counts for max(ttl + skew, 24 h). Keys are cold records under a keyed hash, so their number is limited only by the disk: a message
- * waits for the lookup of its key unless a bounded cache can answer.
+ * The idempotency keys of handled durable messages, with their results. A key is written in the transaction of its message and is
+ * valid for max(ttl + skew, 24 h). Keys are cold records (read from the store on demand) under a keyed hash, so only the disk
+ * limits their number. A message waits for the lookup of its key unless a bounded cache can answer.
  *
  *   seen/<hash>                 { until, result }         one for each key
  *   seen/@<agent hash><hash>    { key, until, result }    a copy if the message was for an agent, which takes its keys when it moves
- *   seen-state/state            the secret of the hash, and how far the sweep for expired keys has come
+ *   seen-state/state            the secret of the hash, and the progress of the sweep for expired keys
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
@@ -22,7 +22,7 @@ export const KEYS_STATE_TABLE = 'seen-state';
 /** Until store layout 4, keys were numbered records that were all loaded. */
 export const LEGACY_KEYS_TABLE = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
-const SWEEP_EVERY: Millis = KEEP_MIN / 4; // each key is read about four times, and stays on disk a quarter longer than it counts
+const SWEEP_EVERY: Millis = KEEP_MIN / 4; // the sweep reads each key about four times, and deletes it up to 6 h after it expires
 const SWEEP_PAGE = 512;
 const CONVERT_PER_TURN = 1024;
 
@@ -42,7 +42,7 @@ interface State {
   /** When the next sweep is due, and the last key that the current one has passed. */
   readonly sweepAt: Millis;
   readonly sweptTo: string;
-  /** Until when there are keys of an early version, which stored the sender's key without sender and audience. */
+  /** When the last *bare* key expires. An early version stored those: the sender's key alone, without sender and audience. */
   readonly bareUntil: Millis;
 }
 
@@ -66,7 +66,7 @@ export class Dedupe {
     this.#cache = new KeyCache(options.cacheMax);
   }
 
-  /** Comes before `loadLegacy`. */
+  /** Must be called before `loadLegacy`. */
   loadState(value: Json): void {
     this.#state = value as unknown as State;
     this.#hasOlderKeys = true;
@@ -90,7 +90,7 @@ export class Dedupe {
     this.#legacy.push({ record, slot });
   }
 
-  /** Starts to find out whether a message was handled before. `deed` is its name as `deedOf` makes it. */
+  /** Starts to look up whether a message was handled before. `deed` is its deduplication key from `deedOf`. */
   lookUp(deed: string, idempotencyKey: string, now: Millis): Lookup {
     const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
     return new Lookup(deed, this.#use(deed), mayBeBare ? this.#use(idempotencyKey) : null);
@@ -104,7 +104,7 @@ export class Dedupe {
     if (agent !== null) this.#writeForAgent(agent, slot.name, deed, slot.kept, batch);
   }
 
-  /** `wasTaken`: `take` was called with it, and that is durable now. */
+  /** Ends a lookup. `wasTaken` means that `take` was called with it, and that its write is now durable. */
   release({ slot, bare }: Lookup, wasTaken: boolean): void {
     if (wasTaken) slot.isPending = false;
     this.#drop(slot);
@@ -134,7 +134,7 @@ export class Dedupe {
   /** Requests the lookups that were started since the last call, in batches. */
   flush(): void {
     if (this.#unasked.length === 0) return;
-    // One that nobody uses any more belongs to a message that was refused.
+    // A slot without users belongs to a message that was refused.
     const unasked = this.#unasked.filter(({ users }) => users > 0);
     this.#unasked = [];
     for (let at = 0; at < unasked.length; at += READ_RECORDS_MAX) {

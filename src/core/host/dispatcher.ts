@@ -43,7 +43,8 @@ export class Dispatcher {
     if (urgent.length > 0) return urgent.shift()!;
     for (let key = timers.due(now); key !== null; key = timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
-      if (failures.isEmpty || !failures.isExhausted(inputName(timer))) return timer; // otherwise it is a dead letter
+      // An exhausted timer is already a dead letter.
+      if (failures.isEmpty || !failures.isExhausted(inputName(timer))) return timer;
     }
     this.#starvedTurns = 0;
     return intake.next(isHeld);

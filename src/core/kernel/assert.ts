@@ -1,6 +1,6 @@
 /**
- * Broken invariants. An expected outcome is a value, an operating failure is an error class at the edge;
- * this is the third kind: the program is wrong, the host stops and keeps the evidence.
+ * Assertions for internal invariants. Expected outcomes are return values, and operational failures are the classes in
+ * `errors.ts`. An `InvariantError` means a bug in Skein, so the host stops and preserves its state for diagnosis.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
@@ -10,7 +10,7 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
 
-/** For the end of a `switch` that the compiler proves complete. */
+/** Marks the default case of an exhaustive `switch`. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable value ${JSON.stringify(value)}`);
 }

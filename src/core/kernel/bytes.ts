@@ -1,4 +1,7 @@
-/** Bytes and text: UTF-8, hexadecimal, base64, fixed-width big-endian fields. No Node, no DOM. */
+/**
+ * Conversions between bytes and text (UTF-8, hexadecimal and base64), and operations on byte arrays. They use no Node or DOM
+ * APIs.
+ */
 declare const TextEncoder: new () => {
   encode(text: string): Uint8Array;
   encodeInto(text: string, into: Uint8Array): { readonly read: number; readonly written: number };
@@ -9,13 +12,13 @@ declare const TextDecoder: new (
 ) => { decode(bytes: Uint8Array): string };
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }); // a leading U+FEFF is text like any other
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }); // keeps a leading U+FEFF
 
 export function utf8(text: string): Uint8Array {
   return encoder.encode(text);
 }
 
-/** Writes as many whole characters as there is room for; answers how many bytes that took. A lone surrogate becomes U+FFFD. */
+/** Encodes as many whole characters as fit, and returns the number of bytes written. A lone surrogate becomes U+FFFD. */
 export function utf8Into(text: string, into: Uint8Array): number {
   return encoder.encodeInto(text, into).written;
 }
@@ -48,7 +51,10 @@ export function fromHex(text: string): Uint8Array | null {
 const DIGITS = new Int8Array(128).fill(-1);
 for (let i = 0; i < 16; i++) DIGITS[i.toString(16).charCodeAt(0)] = i;
 
-/** Writes two digits a byte from `at` on. False when the text is not an even number of lower-case ones: what was written is waste. */
+/**
+ * Decodes lower-case hexadecimal into `into` at offset `at`. Returns false for invalid text, in which case the written bytes are
+ * garbage.
+ */
 export function hexInto(text: string, into: Uint8Array, at: number): boolean {
   let codes = 0;
   let wrong = 0;
@@ -57,15 +63,18 @@ export function hexInto(text: string, into: Uint8Array, at: number): boolean {
     const low = text.charCodeAt(i + 1);
     const byte = (DIGITS[high & 127]! << 4) | DIGITS[low & 127]!;
     into[at++] = byte;
-    wrong |= byte; // -1 sets the sign
+    wrong |= byte; // an invalid digit is -1, which sets the sign bit
     codes |= high | low;
   }
   return text.length % 2 === 0 && wrong >= 0 && codes < 128;
 }
 
 const BASE64 = utf8('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
-const PADDING = 61; // =
-/** Twelve bits and the two characters for them, as a machine reads two bytes at once; -1 for what is no base 64. */
+const PADDING = 61; // the code of '='
+/**
+ * Lookup tables between 12 bits and their two base64 characters, packed as a native-endian uint16. `TWELVE` has -1 for invalid
+ * pairs.
+ */
 const CHARACTERS = new Uint16Array(new Uint8Array(8192).map((_, i) => BASE64[i % 2 === 0 ? i >> 7 : (i >> 1) & 63]!).buffer);
 const TWELVE = new Int16Array(65_536).fill(-1);
 for (const [bits, characters] of CHARACTERS.entries()) TWELVE[characters] = bits;
@@ -84,7 +93,7 @@ export function base64(bytes: Uint8Array): string {
   return decoder.decode(codes);
 }
 
-/** Returns null for anything but what `base64` writes: one text for one value. */
+/** Decodes canonical base64. Returns null for any text that `base64` would not produce. */
 export function fromBase64(text: string): Uint8Array | null {
   const { length } = text;
   if (length % 4 !== 0) return null;
@@ -99,13 +108,13 @@ export function fromBase64(text: string): Uint8Array | null {
     const high = TWELVE[pairs[i]!]!;
     const low = TWELVE[pairs[i + 1]!]!;
     const three = (high << 12) | low;
-    wrong |= high | low; // -1 sets the sign
+    wrong |= high | low; // an invalid pair is -1, which sets the sign bit
     whole[at++] = three >> 16;
     whole[at++] = three >> 8;
     whole[at++] = three;
   }
   const bytes = whole.subarray(0, whole.length - missing);
-  for (let i = bytes.length; i < whole.length; i++) wrong |= -whole[i]!; // bits after the last byte
+  for (let i = bytes.length; i < whole.length; i++) wrong |= -whole[i]!; // the unused bits before the padding must be zero
   return wrong < 0 ? null : bytes;
 }
 
@@ -127,7 +136,7 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** As their hexadecimal digits are sorted. */
+/** Lexicographic order, which matches the order of the hexadecimal forms. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;

@@ -6,7 +6,7 @@ import { assert } from './assert.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
-const DEPTH_MAX = 512; // twice what `copyJson` accepts, which leaves room for the records around a caller's value
+const DEPTH_MAX = 512; // twice what `copyJson` accepts, to allow for the records that wrap a caller's value
 
 /** Throws `InvariantError` for what is not JSON. Keys whose value is undefined are left out. */
 export function canonicalJson(value: unknown, depth = 0): string {
@@ -29,7 +29,7 @@ export function canonicalJson(value: unknown, depth = 0): string {
 
 function listOf(list: readonly unknown[], depth: number): string {
   let text = '[';
-  // By index: a hole is refused, not skipped.
+  // Iterate by index, so that a hole is rejected instead of skipped.
   for (let i = 0; i < list.length; i++) text += (i === 0 ? '' : ',') + canonicalJson(list[i], depth + 1);
   return `${text}]`;
 }
@@ -46,7 +46,7 @@ function objectOf(object: Record<string, unknown>, depth: number): string {
   return text + '}';
 }
 
-const NAMES_MAX = 4096; // the fields of a program are few; those of foreigners are written anew each time
+const NAMES_MAX = 4096; // size of the cache of quoted keys; enough for the program's own field names
 const names = new Map<string, string>();
 
 function named(key: string): string {
@@ -57,9 +57,9 @@ function named(key: string): string {
   return name;
 }
 
-const FEW = 24; // keys that are sorted in place: `sort` makes lists of its own, and most objects are small
+const FEW = 24; // up to this many keys, an in-place insertion sort beats `sort`, which allocates
 
-/** In code units. */
+/** The object's keys, sorted by UTF-16 code units. */
 export function sortedKeys(object: object): string[] {
   const keys = Object.keys(object);
   for (let i = 1; i < keys.length; i++) {
@@ -78,7 +78,7 @@ function refuseInstance(object: object): void {
   if (prototype !== Object.prototype && prototype !== null) assert(false, 'canonical JSON allows only plain objects and arrays');
 }
 
-/** Throws where `canonicalJson` would: for what has to be fit for it and is not written. */
+/** Throws if `canonicalJson` would, without building the text. */
 export function assertCanonical(value: unknown, depth = 0): void {
   if ((typeof value === 'string' || Number.isFinite(value)) && depth <= DEPTH_MAX) return;
   if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return void canonicalJson(value, depth);
@@ -93,7 +93,7 @@ export function assertCanonical(value: unknown, depth = 0): void {
   }
 }
 
-/** Like `canonicalJson`, but as lenient as `JSON.stringify`: to compare by, never to sign. */
+/** Like `canonicalJson`, but as lenient as `JSON.stringify`. Use it for comparisons, never for signing. */
 export function sortedJson(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'object' && each !== null && !Array.isArray(each)
@@ -102,7 +102,7 @@ export function sortedJson(value: unknown): string {
   );
 }
 
-/** Equal as JSON: the order of properties does not matter, 1 and 1.0 are one number. */
+/** Deep equality of JSON values, ignoring the order of properties. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
@@ -115,7 +115,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
   );
 }
 
-const NOT_AS_IT_IS = /[^ !#-[\]-~]/; // anything but ASCII that JSON leaves alone
+const NOT_AS_IT_IS = /[^ !#-[\]-~]/; // anything except printable ASCII that needs no escaping
 
 function quoted(text: string): string {
   return NOT_AS_IT_IS.test(text) ? JSON.stringify(text) : `"${text}"`;

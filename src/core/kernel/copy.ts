@@ -4,7 +4,7 @@ import { InvalidDataError, messageOf, PayloadTooLargeError } from './errors.ts';
 
 /** The largest value that a caller may hand over, in bytes of JSON. */
 export const PAYLOAD_BYTES_MAX: number = 16 * 1024 * 1024;
-/** Nested objects and arrays in a caller's value. Validators and serializers recurse, so the stack sets a limit. */
+/** The deepest nesting in a caller's value. Validators and serializers recurse, so the stack sets a limit. */
 export const JSON_DEPTH_MAX = 256;
 
 /**

@@ -1,6 +1,6 @@
-/** The mark on a cost that was estimated instead of reported. */
+/** Propagates the `isEstimate` flag, which marks a cost that was estimated instead of reported. */
 
-/** The mark to spread into a record whose cost is the sum of `parts`: a sum is an estimate when any part is. */
+/** The flag to spread into a record whose cost is the sum of `parts`. A sum is an estimate if any part is. */
 export function estimateIn(parts: readonly ({ readonly isEstimate?: true } | null | undefined)[]): { isEstimate?: true } {
   return parts.some((part) => part?.isEstimate === true) ? { isEstimate: true } : {};
 }

@@ -20,7 +20,7 @@ export function editDistance(a: string, b: string): number {
   return row[y.length]!;
 }
 
-/** The word that was probably meant: one within a third of its length. */
+/** The closest known word within an edit distance of a third of `word`'s length, or null. */
 function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;

@@ -1,4 +1,7 @@
-/** SHA-256 for what is computed below `runtime`: contract hashes, record and plan fingerprints, ledger leaves in simulation. */
+/**
+ * A pure JavaScript SHA-256 for the deterministic core, which cannot use Node's. It computes contract hashes, record and plan
+ * fingerprints, and ledger leaves in simulations.
+ */
 import { sha256 as noble } from '@noble/hashes/sha2.js';
 import { hex, isWellFormed, utf8 } from './bytes.ts';
 
@@ -12,7 +15,7 @@ export function sha256Hex(content: string | Uint8Array): string {
   return hex(noble(typeof content === 'string' ? utf8(content) : content));
 }
 
-const KEY_UNITS_MAX = 1024; // what a name in an envelope can hold
+const KEY_UNITS_MAX = 1024; // the length limit of a name in an envelope
 
 /** Any string as a key that can be sent and stored: the string itself, or its hash if it is long or has no UTF-8 form. */
 export function boundedKey(key: string): string {

@@ -1,6 +1,7 @@
 /**
- * 128-bit ids: host 48 bits, incarnation 32, counter 48, as 32 lower-case hexadecimal digits.
- * Unique without coordination, because no host ever reuses an incarnation; sortable within one incarnation.
+ * 128-bit ids, written as 32 lower-case hexadecimal digits: a 48-bit host id, a 32-bit incarnation and a 48-bit counter. They are
+ * unique without coordination, because a host never reuses an incarnation, and they sort in creation order within one
+ * incarnation.
  */
 import { assert } from './assert.ts';
 
@@ -23,7 +24,7 @@ export function idSource(host: string, incarnation: number): IdSource {
   );
   const prefix = host + incarnation.toString(16).padStart(8, '0');
   let counter = 0;
-  let block = `${prefix}0000000000`; // all but the last two digits
+  let block = `${prefix}0000000000`; // caches all but the last two digits
   return {
     next(): Id {
       if (counter >= COUNTER_MAX) assert(false, `host ${host} used up the ids of incarnation ${incarnation}`);
@@ -35,7 +36,7 @@ export function idSource(host: string, incarnation: number): IdSource {
   };
 }
 
-const NO_DIGIT = /[^0-9a-f]/; // half the price of counting them in the pattern, and each message asks
+const NO_DIGIT = /[^0-9a-f]/; // twice as fast as a counted pattern, and checked for every message
 
 export function isId(text: string): text is Id {
   return text.length === 32 && !NO_DIGIT.test(text);

@@ -1,4 +1,7 @@
-/** Time, randomness, ids, bytes, hashes, assertions, bounded queues, a Map for what passes. No domain words here. */
+/**
+ * The kernel: primitives without domain knowledge, such as time types, seeded randomness, ids, bytes, hashes, JSON, errors,
+ * option checks and bounded queues.
+ */
 export { type Millis, type MonotonicMillis } from './time.ts';
 export { assert, InvariantError, unreachable } from './assert.ts';
 export {

@@ -1,7 +1,7 @@
 /**
- * A bounded queue with four priority lanes (0 = control and replies, 3 = bulk), first in first out inside a lane.
- * `push` never drops: it answers whether there was room, so that the caller pushes back on whoever filled it.
- * Lane 0 has a reserve that the other lanes cannot use; a full queue can therefore still be drained and halted.
+ * A bounded queue with four FIFO priority lanes, from 0 (control and replies) to 3 (bulk). `push` returns false if the queue is
+ * full, so that the caller can apply backpressure. Some capacity is reserved for lane 0, so a full queue still accepts a drain or
+ * halt message.
  */
 import { assert } from './assert.ts';
 
@@ -32,7 +32,7 @@ export class Lanes<T> {
     return true;
   }
 
-  /** The oldest item of the most urgent lane; lanes less urgent than `last` are left alone. */
+  /** Removes the oldest item of the most urgent non-empty lane, considering only the lanes up to `last`. */
   shift(last: Priority = 3): T | undefined {
     for (let lane = 0 as Priority; lane <= last; lane = (lane + 1) as Priority) {
       if (this.#heads[lane] < this.#lanes[lane].length) return this.shiftFrom(lane);
@@ -40,13 +40,13 @@ export class Lanes<T> {
     return undefined;
   }
 
-  /** The oldest item of one lane. */
+  /** Removes the oldest item of one lane. */
   shiftFrom(lane: Priority): T | undefined {
     const items = this.#lanes[lane];
     const head = this.#heads[lane];
     if (head >= items.length) return undefined;
     const item = items[head] as T;
-    items[head] = undefined as T; // let go of it before the lane is compacted
+    items[head] = undefined as T; // lets it be garbage-collected before the lane is compacted
     this.#heads[lane] = head + 1;
     if (head + 1 === items.length) {
       items.length = 0;
@@ -59,7 +59,7 @@ export class Lanes<T> {
     return item;
   }
 
-  /** What `shift` would take; it stays. */
+  /** The item that `shift` would remove. */
   peek(last: Priority | -1 = 3): T | undefined {
     for (let lane = 0; lane <= last; lane++) {
       const head = this.#heads[lane as Priority];
@@ -69,7 +69,7 @@ export class Lanes<T> {
     return undefined;
   }
 
-  /** Takes out everything for which this says so, oldest of the most urgent lane first. O(size). */
+  /** Removes and returns all items that match the predicate, in queue order. O(size). */
   remove(which: (item: T) => boolean): readonly T[] {
     const removed: T[] = [];
     for (let lane = 0 as Priority; lane <= 3; lane = (lane + 1) as Priority) {

@@ -1,21 +1,22 @@
 /**
- * Logarithm and exponential that give the same bits on every engine: only the four operations that IEEE 754 fixes, because the
- * standard library may round these two as it likes and a replay must come to the same. Within 2 units in the last place.
+ * A logarithm and an exponential that give identical bits on every JavaScript engine, as deterministic replay requires.
+ * `Math.log` and `Math.exp` may round differently, so these use only the four basic IEEE 754 operations. They are accurate to 2
+ * units in the last place.
  */
 import { assert } from './assert.ts';
 
 const LN2_HIGH = 0.6931471803691238; // its low bits are zero, so that k * LN2_HIGH is exact for every exponent
 const LN2_LOW = 1.9082149292705877e-10;
 
-// Written down because a division costs ten times what a multiplication does.
+// Series coefficients, precomputed because a division costs ten times as much as a multiplication.
 const ODD_SHARES = Float64Array.from({ length: 10 }, (_, i) => 1 / (21 - 2 * i)); // 1/21, 1/19 ... 1/3
 const FACTORIAL_SHARES = Float64Array.from({ length: 15 }, (_, i) => 1 / factorial(14 - i)); // 1/14!, 1/13! ... 1
 
 const float = new Float64Array([1]);
 const words = new Uint32Array(float.buffer);
-const HIGH = words[1] === 0 ? 0 : 1; // which half holds the exponent
+const HIGH = words[1] === 0 ? 0 : 1; // the index of the word with the exponent, which depends on endianness
 
-/** The natural logarithm of a normal positive number. */
+/** The natural logarithm of a positive number that is finite and not subnormal. */
 export function naturalLog(x: number): number {
   if (!(x >= 2.2250738585072014e-308 && x < Infinity)) assert(false, `the logarithm of ${x} is undefined`);
   float[0] = x;

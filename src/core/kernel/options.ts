@@ -86,7 +86,7 @@ export const is: Rules = {
   shape,
 };
 
-/** The word that was probably meant: within an edit distance of a third of its length. */
+/** The closest known word within an edit distance of a third of `word`'s length, or null. */
 export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;

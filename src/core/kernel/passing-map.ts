@@ -1,10 +1,11 @@
 /**
- * A Map for what comes and goes all the time. An engine gives a Map a new table when enough of the old one was deleted, and V8 lets the
- * old table point to the new one. Once one of them is in the old generation it keeps every later one alive, dead as they are, with all
- * that ever lay in them: a third of what a busy host allocates was copied twice for that. So the Map itself is replaced in time, and
- * nothing points from one to the next. In order of insertion, as a Map is.
+ * An insertion-ordered map for short-lived entries, which avoids a garbage collection problem in V8.
+ *
+ * After many deletions, V8 gives a `Map` a new hash table and links the old table to it. Once one table reaches the old
+ * generation, it keeps all later tables and their former entries alive until a full collection. On a busy host, that caused a
+ * third of all allocations to be copied twice. This class periodically replaces the whole `Map`, which breaks the chain.
  */
-const DELETIONS_MIN = 64; // a small one is copied for nothing; a large one when twice its size has gone
+const DELETIONS_MIN = 64; // the map is replaced after this many deletions plus twice its size
 
 export class PassingMap<K, V> {
   #map = new Map<K, V>();

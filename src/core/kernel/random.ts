@@ -1,7 +1,6 @@
 /**
- * Seeded randomness: xoshiro128** over 32-bit integers, one stream per purpose.
- * A stream is named, not numbered, so that one more draw in one place never changes the draws in another.
- * Source: Blackman and Vigna, xoshiro128** 1.1.
+ * Seeded pseudorandom numbers from xoshiro128** 1.1 (Blackman and Vigna). Each purpose gets its own named stream, so an extra
+ * draw in one place never changes the draws in another.
  */
 import { assert } from './assert.ts';
 
@@ -19,7 +18,7 @@ export interface Random {
 }
 
 export function seededRandom(seed: string): Random {
-  // cyrb128: spreads the name over four words; it only has to separate names, not to resist anybody.
+  // Hash the seed into four words with cyrb128, which need not be cryptographically strong here.
   let a = 1779033703;
   let b = 3144134277;
   let c = 1013904242;
@@ -35,11 +34,11 @@ export function seededRandom(seed: string): Random {
   b = Math.imul(d ^ (b >>> 22), 2869860233);
   c = Math.imul(a ^ (c >>> 17), 951274213);
   d = Math.imul(b ^ (d >>> 19), 2716044179);
-  if ((a | b | c | d) === 0) a = 1; // the all-zero state is the one xoshiro never leaves
+  if ((a | b | c | d) === 0) a = 1; // xoshiro would be stuck in the all-zero state
   return new Xoshiro128(seed, a >>> 0, b >>> 0, c >>> 0, d >>> 0);
 }
 
-/** Exported for its test against the reference implementation; everybody else names a seed. */
+/** Exported only for its test against the reference implementation. Use `seededRandom`. */
 export class Xoshiro128 implements Random {
   readonly #seed: string;
   #a: number;
@@ -72,7 +71,7 @@ export class Xoshiro128 implements Random {
     if (!(Number.isInteger(bound) && bound >= 1 && bound <= 4294967296))
       assert(false, `below(${bound}): the bound is an integer in 1..2^32`);
     let draw = this.uint32();
-    // Only the last few numbers may be beyond the last whole multiple of the bound, and that division is the dear part of a draw.
+    // Rejection sampling avoids modulo bias. Only draws near 2^32 can be rejected, so the others skip the expensive division.
     if (draw > 4294967296 - bound) {
       const limit = 4294967296 - (4294967296 % bound);
       while (draw >= limit) draw = this.uint32();
@@ -89,6 +88,6 @@ export class Xoshiro128 implements Random {
   }
 
   stream(name: string): Random {
-    return seededRandom(`${this.#seed}/${name.length}:${name}`); // the length keeps `a`, `b` apart from `a/b`
+    return seededRandom(`${this.#seed}/${name.length}:${name}`); // the length distinguishes stream `b` of `a` from stream `a/b`
   }
 }

@@ -1,4 +1,4 @@
 /** Host time: integer milliseconds since the epoch, never decreasing on one host. */
 export type Millis = number;
-/** A monotonic reading in milliseconds; only differences have a meaning. Leases and permission count on this one. */
+/** A reading of the monotonic clock in milliseconds. Only differences are meaningful. Leases are timed with it. */
 export type MonotonicMillis = number;
