@@ -52,7 +52,7 @@ export class EffectAdapter {
     this.#inFlight.clear();
   }
 
-  /** After a reload: stops what the records did not name, and what was halted meanwhile. */
+  /** After a reload: cancels the activities that have no stored intent, and those that were halted in the meantime. */
   resume(): void {
     this.#inherited.clear();
     for (const flight of this.#running.values()) {
@@ -61,7 +61,7 @@ export class EffectAdapter {
     if (this.#options.halt !== undefined) this.cancelHalted();
   }
 
-  /** Before a reload that may take long: everything stops, and recovery is the same as after a crash. */
+  /** Before a reload that may take long: cancels everything, so that recovery is the same as after a crash. */
   abandon(): void {
     this.cancelAll();
     this.#inherited.clear();
@@ -91,7 +91,7 @@ export class EffectAdapter {
       if (order.kind === 'cancel') {
         if (present === undefined) continue;
         present.prevented = NOT_STARTED;
-        // Durable, so that a crash before its outcome does not bring it back.
+        // Store the cancellation, so that a crash before the outcome does not restart the activity.
         const cancelled = { ...present.request, cancelled: true };
         put(batch, at, canonicalJson(cancelled));
         actions.push(() => this.cancel(present));
@@ -208,7 +208,7 @@ export class EffectAdapter {
   }
 
   #start(flight: InFlight): void {
-    if (this.#inFlight.get(flight.at) !== flight) return; // replaced meanwhile
+    if (this.#inFlight.get(flight.at) !== flight) return; // it was replaced in the meantime
     if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
     const attempt = flight.attemptKey;

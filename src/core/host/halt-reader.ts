@@ -25,7 +25,10 @@ export class HaltReader {
     });
   }
 
-  /** The permission lease names a halt that this host has missed. A failed read is repeated with the next effect that is refused. */
+  /**
+   * Call when the permission lease shows that this host has missed a halt. If the read fails, the next refused effect triggers
+   * another.
+   */
   reread(): void {
     if (this.#isRereading) return;
     this.#isRereading = true;

@@ -13,7 +13,7 @@ interface Scope {
   readonly halts: Map<number, HaltRecord>;
   /** The epochs of the halts that have ended, including halts that have not arrived yet. */
   readonly ended: Set<number>;
-  /** The most severe halt that holds. */
+  /** The most severe halt in force. */
   worst: HaltRecord | null;
 }
 
@@ -38,7 +38,7 @@ export class HaltRecords {
 
   /** Returns whether the record was new. */
   merge(record: HaltRecord): boolean {
-    // Beyond a gap nothing counts as known until the record was read again: what was missed may be a halt of another scope.
+    // After a gap, `epoch` does not advance until the record is read again, because the missing entry may halt another scope.
     if (record.epoch === this.#epoch + 1) this.#epoch = record.epoch;
     this.#highest = Math.max(this.#highest, record.epoch);
     let scope = this.#byScope.get(record.scope);
@@ -57,7 +57,7 @@ export class HaltRecords {
     return true;
   }
 
-  /** The most severe state of these scopes and the record that says so. */
+  /** The most severe state of these scopes, and the record that causes it. */
   state(scopes: readonly string[]): { readonly state: HaltState; readonly record: HaltRecord | null } {
     if (!this.#read) return { state: 'HALTED', record: null };
     let worst: HaltRecord | null = null;

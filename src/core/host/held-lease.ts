@@ -10,21 +10,21 @@ import type { Millis } from '../kernel/index.ts';
 import type { Register, Registered } from '../ports/index.ts';
 import { LeaseContender, type SharedLease } from '../structures/index.ts';
 
-const RETRY_MS: Millis = 200; // after an error of the register
+const RETRY_MS: Millis = 200; // the delay after an error of the coordination store
 
 export interface HeldLeaseOptions {
   readonly register: Register;
   readonly key: string;
-  /** Unique to this attempt. A process that restarts uses a new name, and waits like any other. */
+  /** The holder's name, unique to this attempt. A restarted process uses a new name, and waits like any other contender. */
   readonly who: string;
   readonly ttlMs: Millis;
   /** The time that a holder may need to stop; at least the clock drift within one term. */
   readonly graceMs: Millis;
-  /** Monotonic. */
+  /** Reads a monotonic clock. */
   readonly now: () => number;
   /** Calls back once, and never early. Returns a function that cancels the timer. */
   readonly after: (ms: Millis, run: () => void) => () => void;
-  /** The token grows with every new holder. */
+  /** Called when the lease is acquired, with a fencing token that increases with every new holder. */
   readonly onHeld: (token: number) => void;
   readonly onLost: () => void;
 }
@@ -128,7 +128,7 @@ export class HeldLease {
 
   #heldSince(asked: number, token: number): void {
     const { ttlMs, now, after, onHeld, onLost } = this.#options;
-    if (this.#released !== null || this.token === null) return; // the answer took longer than the lease
+    if (this.#released !== null || this.token === null) return; // released, or the write took longer than the lease's term
     this.#end();
     this.#end = after(Math.max(1, asked + ttlMs - now()), () => {
       this.#held = false;
@@ -144,7 +144,10 @@ export class HeldLease {
     this.#contender.see(JSON.parse(value) as SharedLease, this.#options.now());
   }
 
-  /** Reads first: the holder may have renewed it, or it may be ours after an error. */
+  /**
+   * Schedules the next step. A contender reads first, because the lease may have been renewed, or a failed write may have
+   * succeeded.
+   */
   #later(ms: Millis): void {
     this.#wake = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));
   }

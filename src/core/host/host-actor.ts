@@ -130,7 +130,7 @@ export class HostActor {
     return refusal;
   }
 
-  /** An actor has taken up the message of a dead letter by itself. */
+  /** Removes a dead letter whose message an actor has resumed by itself. */
   settleLetter(key: string, room: string, now: Millis, batch: Batch): void {
     const { letters, nextId } = this.#parts;
     const letter = letters.get(key);
@@ -144,7 +144,7 @@ export class HostActor {
     );
   }
 
-  /** A message to a peer was acknowledged or has finally failed. */
+  /** Handles a message to a peer that was acknowledged or has finally failed. */
   ended({ pending, refusal, next }: Ended, now: Millis, batch: Batch): void {
     const { letters, peers, nextId } = this.#parts;
     if (next !== null) batch.after.push({ run: () => peers.transmit(next) });

@@ -28,7 +28,7 @@ import { StoreFailures } from './store-failures.ts';
 
 const INPUTS_PER_TURN = 64;
 const TURN_MS = 1; // 64 inputs of 2 ms each would otherwise block the event loop for 128 ms
-const COMMITS_PENDING_MAX = 512; // one group of the store; beyond it, inputs wait
+const COMMITS_PENDING_MAX = 512; // the most that the store commits as one group; beyond it, inputs wait
 const ONE_PER_TURN_MS = 60_000; // long enough for senders to offer their messages again
 const EVIDENCE_CHARS_MAX = 4000;
 
@@ -112,7 +112,7 @@ export class Host {
     const obstacle = this.#findObstacle(() => messageName(envelope));
     if (obstacle !== null) return obstacle;
     const delivered = this.#current.intake.accept(envelope, acknowledge, this.#options.clock.now());
-    this.#scheduleTurn(); // also after a refusal, which is sent to a host that waits
+    this.#scheduleTurn(); // also after a refusal, which must be sent to the waiting peer
     return delivered;
   }
 
@@ -240,7 +240,7 @@ export class Host {
     this.#record({ kind: 'halt', record });
   }
 
-  // ---- turns --------------------------------------------------------------------------------------------------------
+  // ---- turns ----
 
   #scheduleTurn(): void {
     if (this.#isTurnScheduled || this.#phase !== 'open') return;
@@ -327,7 +327,7 @@ export class Host {
     else if (this.#phase === 'waiting') this.#recover();
   }
 
-  // ---- loading and recovery -----------------------------------------------------------------------------------------
+  // ---- loading and recovery ----
 
   /** Discards everything in memory and rebuilds it from the records, as after a crash. */
   #reload(done: (error: Error | null) => void): void {

@@ -3,14 +3,17 @@ import type { ActivityRequest, Decision, Outcome } from '../ports/index.ts';
 
 export interface InFlight {
   readonly request: ActivityRequest;
-  /** Its `flightKey`, and the same with its fence. Made once, because a new string has to be hashed again. */
+  /**
+   * `at` is its `flightKey`, and `attemptKey` adds the fence. Both are built once, because a new string would have to be hashed
+   * again.
+   */
   readonly at: string;
   readonly attemptKey: string;
   /** Set once, so that no attempt has two outcomes. */
   outcome: Outcome | null;
-  /** Given to the runtime, which owes an outcome for it. */
+  /** True once it was passed to the runtime, which must then report an outcome. */
   started: boolean;
-  /** The outcome that it gets instead of being started. */
+  /** If set, the activity ends with this outcome instead of being started. */
   prevented: Outcome | null;
   /** The gate's decision just before the start. The ledger records it with the outcome. */
   decision: Decision | null;

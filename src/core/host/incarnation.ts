@@ -40,14 +40,14 @@ import { Timers } from './timers.ts';
 
 const HOST = own.HOST_ROOM;
 
-/** What outlasts a reload. */
+/** The parts of a host that survive a reload. */
 export interface HostParts {
   readonly options: HostOptions;
   readonly commits: Commits;
   readonly effects: EffectAdapter;
   readonly failures: FailureCounts;
   readonly halts: HaltReader;
-  /** Ledger entries that nobody would ask for again. They are kept until they are durable. */
+  /** Inputs for ledger entries that no sender would resubmit after a reload. They are kept until they are durable. */
   readonly unwritten: Set<Input>;
 }
 
@@ -171,7 +171,7 @@ export class Incarnation {
     const sends = batch.sends.length;
     const buried = batch.buried.length;
     const ids = slot.handle(input, causation, now, batch);
-    // At once, so that a later input of this turn does not meet a timer that this one has moved or disarmed.
+    // Arm at once, so that a timer which this input has moved or cancelled does not fire later in the same turn.
     this.#armTimers(batch);
     this.#requestReads(batch);
     // What cannot be committed has to fail here, where the input that caused it is known.

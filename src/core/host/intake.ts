@@ -58,7 +58,7 @@ export class Intake {
       ? this.#enqueue(admitted.envelope, admitted.room, acknowledge, envelope, now)
       : { ok: false, refusal: admitted.refusal };
     if (delivered.ok) return delivered;
-    // A message without a key is a caller's mistake or comes from an unknown sender, which is no breach.
+    // A message without a signing key is a caller's mistake or comes from an unknown sender, so it is not reported as a breach.
     if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '')
       this.#breach('bad-signature', envelope.source, delivered.refusal.detail);
     this.#options.telemetry.measure('skein_host_refused_messages_total', 1);
@@ -124,7 +124,8 @@ export class Intake {
   #lookUp(envelope: Envelope, isLocal: boolean, now: Millis): Lookup | null {
     const contract = this.#parts.admission.target(envelope.type)?.contract;
     if (contract?.durability !== 'durable') return null;
-    // Its outbox record is deleted in the transaction that handles it, and no other message has its id.
+    // A local message without an explicit key cannot be duplicated: its outbox record is deleted in the transaction that handles
+    // it.
     if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
     return this.#parts.dedupe.lookUp(deedOf(contract, envelope), envelope.idempotencyKey, now);
   }
@@ -252,7 +253,7 @@ export class Intake {
   /** Acknowledges the message once the batch is durable. `hasKey`: the batch stores its idempotency key. */
   #settle(input: Message, refusal: Refusal | null, result: Json, hasKey: boolean, batch: Batch): void {
     if (!hasKey && input.lookup !== null) this.#parts.dedupe.release(input.lookup, false);
-    const isLocal = input.outbox !== null; // its latency is measured too
+    const isLocal = input.outbox !== null; // a local message also continues below, so that its latency is measured
     if (!hasKey && !isLocal && input.acknowledge === null && this.#waitingPeer(input.envelope, refusal) === null) return;
     batch.after.push(new Settled(this, input, refusal, result, hasKey));
   }
@@ -267,7 +268,7 @@ export class Intake {
     this.#notifyPeer(envelope, refusal, result);
   }
 
-  /** Tells the sender why. A message that no sender keeps becomes a dead letter here. */
+  /** Refuses a message. If no sender keeps a copy (a local message or a retry), it becomes a dead letter here. */
   #refuse(input: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     batch.measures.push({ name: 'skein_host_refused_messages_total', value: 1 });
     if (input.outbox !== null || input.letter !== null) this.bury(input, refusal, now, batch);

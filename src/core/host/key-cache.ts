@@ -2,11 +2,12 @@
 import type { Millis } from '../kernel/index.ts';
 
 const KEYS_MAX = 16_384; // about 3 MB
-const CHARS_PER_KEY = 128; // an answer counts as one more key for this many characters
+const CHARS_PER_KEY = 128; // a cached result counts as one more key for this many characters
 
+/** The stored record of an idempotency key: when it expires, and the result of its message. */
 export interface Kept {
   readonly until: Millis;
-  /** The answer as canonical JSON. */
+  /** The result as canonical JSON. */
   readonly result: string | null;
 }
 
@@ -21,7 +22,7 @@ export class KeyCache {
     this.#generationMax = Math.min(keysMax, KEYS_MAX) / 2;
   }
 
-  /** False while it holds every key that it was given. */
+  /** False as long as the cache still has every key that it was given. */
   get hasEvicted(): boolean {
     return this.#hasEvicted;
   }

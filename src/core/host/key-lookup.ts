@@ -1,13 +1,13 @@
-/** The state of an idempotency key while messages depend on it. */
+/** The in-memory state of an idempotency key while messages with that key are being processed. `dedupe.ts` manages it. */
 import type { Json, Millis } from '../kernel/index.ts';
 import type { Kept } from './key-cache.ts';
 
-/** One key while messages depend on it. All of them share it, so each sees what an earlier one did. */
+/** The state of one key. All messages with that key share it, so each sees whether an earlier one was handled. */
 export class Slot {
   readonly name: string;
-  /** Undefined while it is being looked up. */
+  /** The key's stored record, null if it has none, or undefined while it is being looked up. */
   kept: Kept | null | undefined;
-  /** Handled and not yet durable: a sender must not forget its copy. */
+  /** True if the message was handled but that is not durable yet, so the sender must keep its copy. */
   isPending = false;
   users = 0;
 
@@ -17,7 +17,10 @@ export class Slot {
   }
 }
 
-/** The key of one message, from `lookUp` until `release`. */
+/**
+ * One message's lookup, from `lookUp` until `release`. `deed` is its deduplication key. `bare` is the slot of the same key in an
+ * older storage format, if one may exist.
+ */
 export class Lookup {
   readonly deed: string;
   readonly slot: Slot;
@@ -33,7 +36,7 @@ export class Lookup {
     return this.slot.kept !== undefined && (this.bare === null || this.bare.kept !== undefined);
   }
 
-  /** The earlier message with this key, as far as it is known. */
+  /** The result of the earlier message with this key, or null if none is known. */
   earlier(now: Millis): { readonly result: Json; readonly isDurable: boolean } | null {
     const slot = this.bare === null || counts(this.slot.kept, now) ? this.slot : this.bare;
     if (!counts(slot.kept, now)) return null;

@@ -1,4 +1,4 @@
-/** What waits in the inbox of an actor. */
+/** The inputs that wait in an actor's inbox: messages, and submissions from running activities. */
 import type { LocalRequest } from '../ports/index.ts';
 import type { Envelope } from '../protocol/index.ts';
 import type { Lookup } from './key-lookup.ts';

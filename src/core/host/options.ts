@@ -1,4 +1,4 @@
-/** What the runtime gives a host, and what a host answers to senders. */
+/** The options with which a runtime creates a host, and the results that a host returns to senders. */
 import type { Json } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import type {
@@ -24,7 +24,7 @@ export interface HostOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Called at every load. */
+  /** Factories of the host's actors, called at every load. */
   readonly rooms: readonly (() => Room)[];
   readonly store: Store;
   readonly clock: Clock;
@@ -68,7 +68,10 @@ export interface HostOptions {
   readonly seed: string;
   /** Runs `turn` soon, once per call, never from inside another call into the host. */
   schedule(turn: () => void): void;
-  /** After a commit is durable: the only feed of projections. `loaded` = the full state at (re)open. */
+  /**
+   * Called when a commit is durable, and the only source of updates for projections. If `loaded` is true, `writes` is the full
+   * state after a load.
+   */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
   /** A commit has failed, and the host continues. `refused` is the input whose effects the store has refused, if that is known. */
   readonly onStoreFailed?: (error: StoreError, refused: RefusedInput | null) => void;
@@ -80,8 +83,8 @@ export interface HostOptions {
 export type RefusedInput = { readonly envelope: Envelope } | { readonly room: string; readonly key: string };
 
 /**
- * Called once: null when the message was handled and that is durable, with what the room answered; else why not.
- * `unavailable` means offer it again.
+ * Called once, with null and the actor's result when the message has been handled durably, and otherwise with the refusal. After
+ * `unavailable`, the sender should send the message again.
  */
 export type Acknowledge = (refusal: Refusal | null, result?: Json) => void;
 

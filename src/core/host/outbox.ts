@@ -26,27 +26,27 @@ const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
 const WAIT_MAX: Millis = 60_000;
 const TABLE = 'peer-outbox';
-const TRIES_TABLE = 'peer-tries'; // beside the message, so that a redelivery does not write it anew
+const TRIES_TABLE = 'peer-tries'; // separate from the message, so that a redelivery does not rewrite it
 
 const NO_ROOMS: ReadonlySet<string> = new Set();
 
-/** The fields that its record does not have. */
+/** The fields of `Pending` that are not in the message's stored record. */
 type Transient = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
 
 interface Peer {
   pending: number;
   bytes: number;
   readonly byRoom: Map<string, number>;
-  /** Waiting messages by ordering key; the first one is under way. */
+  /** The queued messages by ordering key. The first of each is in flight. */
   readonly lines: Map<string, Pending[]>;
 }
 
 /** A message that has left the outbox. */
 export interface Ended {
   readonly pending: Pending;
-  /** null: it was acknowledged. */
+  /** Why delivery failed, or null if the message was acknowledged or revoked. */
   readonly refusal: Refusal | null;
-  /** The one of the same ordering key whose turn it is now. */
+  /** The next message with the same ordering key, which may now be sent. */
   readonly next: Pending | null;
 }
 
@@ -56,7 +56,7 @@ export class Outbox {
   readonly #peers = new PassingMap<string, Peer>();
   #overfull = 0;
 
-  /** `unit`: a draw in [0, 1). */
+  /** `unit` returns a random number in [0, 1), for jitter. */
   constructor(unit: () => number) {
     this.#unit = unit;
   }

@@ -15,7 +15,7 @@ import type { Pending } from './pending.ts';
 const DETAIL_MAX = 4000;
 const SEND = `${host.HOST_ROOM}\u0000send/`;
 const ROUTED_MAX = 4096; // messages to agents that may still be answered `moved`; an older one waits for its redelivery
-const LOOKUPS_MAX = 1024; // agents that are waited for; messages of more wait for their redelivery as well
+const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
 const SENDERS_MAX = 1024; // cached sources; enough for the actors of all peers, though not for all agents
 
 /** The messages that wait until the directory has placed their agent. */
@@ -166,7 +166,7 @@ export class Peers {
 
   #moved(id: string, epoch: number | undefined, batch: Batch): void {
     const routed = this.#routed.get(id);
-    // The answer is about an earlier copy, or so old that the redelivery looks the host up.
+    // Ignore an answer about an earlier copy. If the message is no longer tracked, its redelivery resolves the host.
     if (routed === undefined || routed.epoch !== epoch) return;
     const { envelope } = routed;
     const knowsBetter = this.#routes.moved(envelope.audience, epoch);

@@ -5,7 +5,7 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 export interface Pending {
   readonly envelope: Envelope;
   readonly room: string;
-  /** Contract and value of the ordering key; null = none. */
+  /** The contract and the value of its ordering key, or null if it is unordered. */
   readonly order: string | null;
   readonly gated: boolean;
   readonly bytes: number;

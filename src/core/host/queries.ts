@@ -16,7 +16,7 @@ export interface Query {
   readonly asked: unknown;
   /** Set if the store answers instead of the actor. */
   readonly read: StoreQuery | null;
-  /** It waits for the store, which does not answer after it is closed. */
+  /** Set while it waits for the store, which does not answer after it is closed. */
   isReading?: true;
   readonly done: (answer: unknown) => void;
   readonly failed: (error: unknown) => void;

@@ -18,7 +18,7 @@ import { decodeLedgerHeader, type Envelope, type LedgerHeader } from '../protoco
 import { Batch } from './batch.ts';
 import { Collector } from './collector.ts';
 
-/** Gives a replay the same numbers as the original incarnation. */
+/** Creates an actor's random stream. A replay gets the same numbers as the original incarnation. */
 export function roomRandom(seed: string, host: string, room: string, incarnation: number): Random {
   return seededRandom(`${seed}/${host}/${room}/${incarnation}`);
 }
@@ -28,12 +28,12 @@ export interface ReplayOptions {
   readonly seed: string;
   readonly host: string;
   readonly life: JournaledLife;
-  /** The whole ledger, or at least the entries of this life. */
+  /** The whole ledger, or at least the entries of this incarnation. */
   readonly entries: readonly LedgerEntry[];
 }
 
 export interface Divergence {
-  /** Index of the first ledger entry of the commit that differs, or of the one that differs itself. */
+  /** The index of the differing ledger entry, or else of the first entry of the differing commit. */
   readonly entry: number;
   readonly commit: number;
   /** What was being compared, such as `record work/task/3`. */
@@ -45,11 +45,12 @@ export interface Divergence {
 export type Replayed =
   | { readonly kind: 'same'; readonly commits: number; readonly inputs: number; readonly entries: number }
   | { readonly kind: 'diverged'; readonly divergence: Divergence }
-  /** The journal does not cover this life. */
+  /** The journal does not cover this incarnation. */
   | { readonly kind: 'refused'; readonly gaps: readonly string[] };
 
 const HOST = 'host';
-const NOT_DRAWN = 'f'.repeat(32) as Id; // for an actor that draws more ids than it did, so that the comparison fails
+// Returned if the actor generates more ids than it did originally, so that the comparison fails.
+const NOT_DRAWN = 'f'.repeat(32) as Id;
 
 interface Slot {
   readonly room: Room;
@@ -263,9 +264,9 @@ function nameOf({ input, room }: JournalInput): string {
   return input.kind === 'timer' ? `timer ${input.key} of ${room}` : `load of ${room}`;
 }
 
-const TEXT_MAX = 400; // what fits a screen; the records themselves are in the store
+const TEXT_MAX = 400; // about one screen; the full records are in the store
 
-/** Two long texts where they begin to differ. */
+/** Excerpts of two long texts, starting shortly before their first difference. */
 export function aroundDifference(expected: string, actual: string): { readonly expected: string; readonly actual: string } {
   let same = 0;
   while (same < expected.length && expected[same] === actual[same]) same += 1;

@@ -8,15 +8,15 @@ const ERRORS_OF = 100; // one error in this many halts again
 export type StageAnswer = 'stay' | 'next' | 'halt';
 
 export interface StageOptions {
-  /** Activities at once at this stage; so many have to end. */
+  /** The number of activities that may run at once in this stage, and that must finish before the next. */
   readonly places: number;
-  /** The 95th percentile of their durations stays under it; null = no objective is stated. */
+  /** The objective for the 95th percentile of their durations, or null for none. */
   readonly p95MsMax: number | null;
 }
 
 export class ResumeStage {
   readonly #options: StageOptions;
-  readonly #durations: number[] = []; // at most `places`, then the stage is over
+  readonly #durations: number[] = []; // at most `places` entries, after which the stage ends
   #errors = 0;
 
   constructor(options: StageOptions) {
@@ -36,7 +36,7 @@ export class ResumeStage {
   }
 }
 
-/** The number of activities for a share of `full`, in percent. At least one, or the stage would never end. */
+/** The concurrency for `share` percent of `full`. It is at least one, or the stage would never end. */
 export function placesAt(share: number, full: number): number {
   return Math.max(1, Math.floor((full * share) / 100));
 }

@@ -11,11 +11,11 @@ export interface GateRule {
   readonly name: string;
   readonly principal: string;
   readonly verdict: 'allow' | 'deny';
-  /** A code for programs. */
+  /** A machine-readable reason code. */
   readonly reason: string;
 }
 
-const RULES_MAX = 1000; // read one after the other for each action
+const RULES_MAX = 1000; // the rules are scanned linearly for each action
 
 export function ruleGate(rules: readonly GateRule[]): Gate {
   assert(rules.length <= RULES_MAX, `a host can have at most ${RULES_MAX} rules, got ${rules.length}: use a policy file instead`);

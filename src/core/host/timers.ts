@@ -1,4 +1,7 @@
-/** Armed deadlines of one host: a binary heap with lazy deletion, first armed first fired among equals. */
+/**
+ * The armed timers of one host, in a binary heap with lazy deletion. Timers with equal deadlines fire in the order in which they
+ * were armed.
+ */
 import { type Millis, PassingMap } from '../kernel/index.ts';
 
 const STALE_MAX = 1024; // stale entries beyond the armed ones; a distant deadline that moves with each message would otherwise fill the memory
@@ -22,7 +25,7 @@ export class Timers {
   #heap: Entry[] = [];
   #order = 0;
 
-  /** Entries in memory, stale ones among them. */
+  /** The number of heap entries, including stale ones. */
   get kept(): number {
     return this.#heap.length;
   }
