@@ -489,7 +489,7 @@ export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInCo
   AcceptShare,
 );
 
-const Tell = Type.Object({ to: Who, text: Text, /** The id of the question that this answers. */ question: Type.Optional(Key) }, closed);
+const Tell = Type.Object({ to: Who, text: Text, /** The question that this answers. */ question: Type.Optional(Key) }, closed);
 const Ask = Type.Object({ to: Who, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
 const Told = Type.Object(
   { from: Who, to: Who, text: Text, question: or(Key), /** The deadline for answering a question. */ until: or(Time) },
