@@ -1,7 +1,8 @@
 /**
- * Runs activity functions and turns whatever happens to them into exactly one outcome, in a later turn of the event loop.
- * The first of result, cancel and deadline decides; a function told to stop keeps its place until it has stopped, so that its
- * workspace and its slot are free when the outcome says so, but only for `graceMs`. Knows nothing of rooms or policy.
+ * Runs activity functions (slow or external work that an actor requests) and reports exactly one outcome for each, in a later
+ * turn of the event loop. The result, a cancellation or the deadline decides the outcome, whichever comes first. After a
+ * cancellation or timeout, the outcome is delayed until the function has stopped, for at most `graceMs`, so that its workspace
+ * and concurrency slot are free when the actor sees the outcome. Policy is checked elsewhere.
  */
 import { assert, copyJson, messageOf, type Millis, PassingMap } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
@@ -12,11 +13,11 @@ import { callAt, embeddedClock } from './clock.ts';
 import type { Exec } from './exec.ts';
 import type { PureThread } from './pure.ts';
 
-const AT_ONCE = 64; // for a name without a bound of its own: processes are bounded by the work room, this only stops a flood
-const QUEUE_MAX = 4096; // for each name: twice the tasks of the largest plan
-const OUTCOME_BYTES_MAX = 1024 * 1024; // 500 tasks that a probe found; a room keeps them in records of their own
+const AT_ONCE = 64; // default concurrency per activity name; only a flood guard, because the run's actor limits processes itself
+const QUEUE_MAX = 4096; // per activity name; twice the number of tasks in the largest plan
+const OUTCOME_BYTES_MAX = 1024 * 1024; // enough for a probe result that lists 500 tasks
 const DETAIL_CHARS_MAX = 4096;
-const GRACE_MS = 10_000; // the warden needs 5 s to end a group that ignores SIGTERM
+const GRACE_MS = 10_000; // the process supervisor needs 5 s to kill a group that ignores SIGTERM
 
 export type ActivityTable = Readonly<Record<string, ActivityFunction<never, unknown>>>;
 
@@ -24,9 +25,9 @@ export interface ActivitiesOptions {
   readonly table: ActivityTable;
   readonly exec: Exec;
   readonly blobs: Blobs;
-  /** Where activities of kind `pure` are computed; without it they are looked up in the table like all others. */
+  /** The thread that runs activities of kind `pure`. Without it, they are looked up in `table` like any other activity. */
   readonly pure?: PureThread;
-  /** How many of one name run at the same time; 64 where nothing is said. */
+  /** Maximum concurrency by activity name. Default: 64. */
   readonly atOnce?: Readonly<Record<string, number>>;
   /** Host time, for deadlines. */
   readonly now?: () => Millis;
@@ -41,12 +42,12 @@ interface Attempt {
   readonly abort: AbortController;
   deadline: Millis | null;
   disarm: () => void;
-  /** Set while its function runs. */
+  /** Starts the grace period. Non-null only while the function is running. */
   onStop: (() => void) | null;
   isOver?: true;
-  /** What cancel or deadline decided while the function has not stopped yet. */
+  /** The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has stopped. */
   decided: Outcome | null;
-  /** The same activity, started again by a host that reloaded. It waits until this attempt has stopped. */
+  /** A restart of the same activity after the host reloaded its state. It waits until this attempt has stopped. */
   successor: Attempt | null;
 }
 
@@ -55,7 +56,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const now = options.now ?? ((): Millis => clock.now());
   const exec = blameless(options.exec);
   const live = new PassingMap<string, Attempt>();
-  /** By name: one kind that hangs leaves the others their places. */
+  /** One bulkhead (a concurrency limit with a queue) per name, so that an activity that hangs cannot starve the others. */
   const bulkheads = new Map<string, Bulkhead<Attempt>>();
 
   const bulkheadOf = (name: string): Bulkhead<Attempt> => {
@@ -81,7 +82,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     else setImmediate(finish, attempt, attempt.decided);
   };
 
-  /** Decides the outcome of an attempt that has none yet. */
+  /** Ends an attempt early with the given outcome, unless its outcome is already decided. */
   const stop = (attempt: Attempt, outcome: Outcome): void => {
     if (attempt.decided !== null) return;
     attempt.decided = outcome;
@@ -95,7 +96,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (attempt.decided !== null || attempt.isOver === true) return;
     const isPostponed = deadline !== null && attempt.deadline !== null && deadline >= attempt.deadline;
     attempt.deadline = deadline;
-    // Each step of a handler postpones its deadline. The timer stays, and looks again when it fires.
+    // Each step of a handler postpones its deadline. The timer is left in place and re-arms itself when it fires.
     if (!isPostponed) arm(attempt);
   };
 
@@ -116,7 +117,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       const entered = attempt;
       run(entered, (outcome) => {
         bulkhead.leave();
-        setImmediate(finish, entered, outcome); // a host that throws on an outcome must not reject the function's promise
+        // Deferred, so that an exception in the host does not reject the function's promise.
+        setImmediate(finish, entered, outcome);
         next(name);
       });
     }
@@ -139,12 +141,13 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
         : (options.table[request.name] as ActivityFunction<unknown, unknown>);
     let grace: NodeJS.Timeout | undefined;
     const end = (outcome: Outcome | null): void => {
-      if (attempt.onStop === null) return; // it was given up
+      if (attempt.onStop === null) return; // the attempt already ended when its grace period expired
       attempt.onStop = null;
       clearTimeout(grace);
       settle(attempt.decided ?? outcome!);
     };
-    // V8 allocates a function literal that is assigned to a property in the old generation, where it would keep the attempt alive.
+    // Not assigned directly: V8 allocates a function literal that is assigned to a property in the old generation, where it would
+    // keep the attempt alive.
     const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
     attempt.onStop = startGrace;
     const call = async (): Promise<void> => {
@@ -157,7 +160,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       }
       end(outcome);
     };
-    // The function's first part runs in its own turn: a host that starts ten of them continues to handle inputs in between.
+    // Start each function in its own event loop turn, so that the host can handle inputs between several starts.
     setImmediate(() => void call());
   };
 
@@ -218,7 +221,7 @@ function outcomeOf(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): 
   }
 }
 
-/** The outcome of an activity whose function has thrown. */
+/** Converts an error thrown by an activity function to an outcome. */
 export function failureOf(error: unknown): Outcome {
   const detail = messageOf(error).slice(0, DETAIL_CHARS_MAX);
   try {

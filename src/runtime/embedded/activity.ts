@@ -1,4 +1,7 @@
-/** The functions behind activity names: asynchronous, in this runtime only, with everything they may touch handed in. */
+/**
+ * The interface of activity functions, which do the slow or external work that an actor requests, and the errors they can throw.
+ * Each function receives its I/O dependencies as an argument.
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Exec } from './exec.ts';
 import type { Blobs } from './blobs.ts';
@@ -15,7 +18,7 @@ export interface ActivityIo {
 
 export type ActivityFunction<P, R> = (payload: P, io: ActivityIo) => Promise<R>;
 
-/** An operating failure that the room is told as `failed`; anything else thrown counts as not retryable. */
+/** An expected failure, which the actor receives as the outcome `failed`. Any other exception counts as not retryable. */
 export class ActivityError extends Error {
   override readonly name = 'ActivityError';
   readonly retryable: boolean;
@@ -29,7 +32,7 @@ export class ActivityError extends Error {
   }
 }
 
-/** The program was ended by nobody's fault (its warden was killed, a halt): what it left says nothing about anyone's work. */
+/** The program was stopped from outside (by a halt, or because its supervisor was killed), so its result means nothing. */
 export class InterruptedError extends ActivityError {
   constructor(message: string) {
     super(message, { retryable: true });
@@ -37,8 +40,8 @@ export class InterruptedError extends ActivityError {
 }
 
 /**
- * An exec that rejects where a program is not to blame for its end, so that no caller takes a cut-off check for a red one or a
- * cut-off agent for one that failed.
+ * Wraps `exec` so that it rejects when a program was interrupted, or could not start, for an external reason. This keeps callers
+ * from mistaking an interrupted check or agent for one that failed.
  */
 export function blameless(exec: Exec): Exec {
   return async (argv, options) => {

@@ -6,13 +6,16 @@ import { open, rename, rm, writeFile } from 'node:fs/promises';
 export interface AtomicWriteOptions {
   /** Default: 0o666, less the umask. */
   readonly mode?: number;
-  /** Puts the content on disk before the rename. The new name is durable only after `syncPath` of its directory. */
+  /** Flushes the content to disk before the rename. The new name is durable only after `syncPath` of its directory. */
   readonly flush?: boolean;
-  /** Default: the path, a dot and a UUID. With a fixed name, which suits a single writer, the next write removes what a crash left. */
+  /**
+   * Path of the temporary file. Default: the target path plus a UUID. With a fixed name, which suits a single writer, the next
+   * write removes any file left by a crash.
+   */
   readonly temporary?: string;
 }
 
-/** If it fails, the file is unchanged and the temporary file is removed. */
+/** Writes `content` to `path` atomically. On failure, the file is unchanged and the temporary file is removed. */
 export async function writeAtomic(
   path: string,
   content: string | Uint8Array | AsyncIterable<string>,
@@ -48,7 +51,7 @@ export function writeAtomicSync(path: string, content: string | Uint8Array, opti
   }
 }
 
-/** Puts the names in a directory, or the bytes of a file, on disk. */
+/** Flushes a file's content or a directory's entries to disk (fsync). */
 export async function syncPath(path: string): Promise<void> {
   const handle = await open(path, 'r');
   try {

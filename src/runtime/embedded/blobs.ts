@@ -1,4 +1,7 @@
-/** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
+/**
+ * Stores blobs as files named by their SHA-256 hash, so identical content is stored once. Files are written atomically, and are
+ * encrypted if the state directory has a data key.
+ */
 import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, readFile, utimes } from 'node:fs/promises';
@@ -10,22 +13,25 @@ import { DataKey, dataKeyOf } from './store/encryption.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
-  /** Resolves once the blob survives a power cut. Rejects with a `StorageError`, and then leaves nothing behind. */
+  /** Resolves once the blob is durable. On failure, rejects with a `StorageError` and leaves no partial file. */
   put(content: Uint8Array | string): Promise<BlobRef>;
   /** Rejects with a `StorageError` whose code is `blob-missing` or `blob-damaged`, or `storage` if reading failed. */
   get(ref: BlobRef): Promise<Buffer>;
 }
 
-/** Up to this size, reading takes less time than the four round trips to the thread pool that it would need. */
+/** Blobs up to this size are read synchronously, which is faster than the four thread pool round trips of an async read. */
 const SYNC_BYTES_MAX = 256 * 1024;
 
-/** The name of a directory of copies. Their key never leaves this process, so nobody can read what a crash leaves of them. */
+/**
+ * Name of a directory that caches blobs stored elsewhere. Its files are encrypted with a key that exists only in this process's
+ * memory, so files left by a crash are unreadable.
+ */
 export const BLOB_CACHE = 'blob-cache';
 let cacheKey: DataKey | null = null;
 
 export const blobPath = (directory: string, sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
 
-/** Blobs hold payloads, diffs and program output, so only their owner may read them. */
+/** Returns a blob store in `directory`. Only the owner may read its files: they contain payloads, diffs and program output. */
 export function fileBlobs(directory: string): Blobs {
   return {
     async put(content) {
@@ -46,7 +52,7 @@ export function fileBlobs(directory: string): Blobs {
   };
 }
 
-/** Like `Blobs.get`, for callers that cannot wait. */
+/** Synchronous version of `Blobs.get`. */
 export function readBlobSync(directory: string, ref: BlobRef): Buffer {
   const path = blobPath(directory, ref.sha256);
   let bytes: Buffer;
@@ -80,7 +86,7 @@ function unreadable(path: string, cause: unknown): never {
   throw new StorageError(`blob ${path} cannot be read: ${messageOf(cause)}`, { cause });
 }
 
-/** Replaces a damaged file. An intact one is touched, so that a sweep for unused blobs sees that it was just used. */
+/** Writes a blob unless an intact copy exists. An existing file is touched, so that garbage collection sees the recent use. */
 async function write(target: string, bytes: Uint8Array, key: DataKey | null): Promise<void> {
   const folder = dirname(target);
   const existing = await utimes(target, new Date(), new Date())
@@ -91,7 +97,7 @@ async function write(target: string, bytes: Uint8Array, key: DataKey | null): Pr
     await writeAtomic(target, key?.seal(bytes) ?? bytes, { flush: true, mode: 0o600 });
   }
   if (process.platform === 'win32') return; // directories cannot be opened there
-  // Also for an existing file: whoever wrote it, or created its directories, may not have flushed their names yet.
+  // Sync even for an existing file: the process that created it or its directories may not have flushed them yet.
   await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(syncPath));
 }
 

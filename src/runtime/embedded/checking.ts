@@ -1,4 +1,4 @@
-/** Where the checker of schemas comes from when something is first checked: a program that checks nothing starts without it. */
+/** Registers a lazy loader for the schema validation library, so that a program that validates nothing never loads it. */
 import { createRequire } from 'node:module';
 import { provideChecking } from '../../core/protocol/schema.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Host time from the machine's clocks. It follows the wall clock forward, also after a sleep of the machine, and goes on at the
- * monotonic rate when the wall clock is set back: deadlines neither fire early nor stop. Timers re-check, because Node's fire up
- * to a millisecond early, and stand still while the machine is suspended.
+ * Host time, derived from the machine's clocks. It follows the wall clock forward, including after a suspension, and continues at
+ * the monotonic rate if the wall clock is set back, so deadlines neither fire early nor stall. Timers re-check the time when they
+ * fire, because Node's timers can be a millisecond early and do not advance while the machine is suspended.
  */
 import type { Millis, MonotonicMillis } from '../../core/kernel/index.ts';
 import type { Clock } from '../../core/ports/index.ts';
@@ -9,7 +9,7 @@ import type { Clock } from '../../core/ports/index.ts';
 const DELAY_MS_MAX = 5000; // a deadline that passed during a suspension is at most this late
 
 export interface ClockOptions {
-  /** Host time never reads below it: the time of the last commit, so that it does not decrease over a restart either. */
+  /** Lower bound on host time. Set it to the time of the last commit, so that time does not go back across a restart. */
   readonly floor?: Millis;
   /** The machine's clocks; replaced in tests. */
   readonly wall?: () => number;
@@ -19,9 +19,9 @@ export interface ClockOptions {
 export function embeddedClock(options: ClockOptions = {}): Clock {
   const wall = options.wall ?? Date.now;
   const monotonic = options.monotonic ?? ((): number => performance.now());
-  let ahead = (options.floor ?? 0) - monotonic(); // host time minus monotonic time, only ever raised
+  let ahead = (options.floor ?? 0) - monotonic(); // host time minus monotonic time; never decreases
   const now = (): Millis => {
-    const shown = wall(); // first: a thread that is stopped between the two readings would put host time ahead, for good
+    const shown = wall(); // read first, or a pause between the two readings would advance host time permanently
     const reading = monotonic();
     ahead = Math.max(ahead, shown - reading);
     return Math.floor(reading + ahead);
@@ -43,7 +43,7 @@ export function embeddedClock(options: ClockOptions = {}): Clock {
 
 function nothing(): void {}
 
-/** Calls back once, never before `at` and never at once; the answer disarms. */
+/** Calls `wake` once, asynchronously and never before `at`. Returns a function that cancels the call. */
 export function callAt(now: () => Millis, at: Millis, wake: () => void): () => void {
   let timer: NodeJS.Timeout;
   const arm = (): void => {

@@ -1,10 +1,13 @@
-/** A command on whose input and output another machine is: `ssh holder skein lease serve`. */
+/**
+ * Runs a shell command and exposes its stdin and stdout as a two-way stream, typically to reach another machine, as in
+ * `ssh holder skein lease serve`.
+ */
 import { spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 
 const SAID_CHARS_MAX = 2000;
 
-/** Both directions: a socket is both, a child has one of each. */
+/** The two directions of a stream. For a socket they are the same object, and for a child process they are stdout and stdin. */
 export interface TwoWay {
   readonly readable: Readable;
   readonly writable: Writable;
@@ -12,9 +15,9 @@ export interface TwoWay {
 
 export interface CommandStream {
   readonly stream: TwoWay;
-  /** What it had to say last, once it has ended. */
+  /** Resolves with the last two lines of stderr once the command has exited. */
   readonly closed: Promise<string>;
-  /** Ends it, also what its shell started. */
+  /** Kills the command and every process that its shell started. */
   readonly close: () => Promise<string>;
 }
 
@@ -26,9 +29,9 @@ export function commandStream(command: string): CommandStream {
   const close = (): Promise<string> => {
     child.stdout.destroy();
     try {
-      process.kill(-child.pid!, 'SIGKILL'); // also what the shell started
+      process.kill(-child.pid!, 'SIGKILL'); // the whole process group
     } catch {
-      // it is gone
+      // It has already exited.
     }
     return closed;
   };

@@ -1,11 +1,11 @@
 /**
- * The compiled code of a process, for the threads and processes it starts: they load a good part of the same modules. A cache that
- * was enabled by `enableCompileCache` stays with its own thread; by its environment variable it reaches others.
+ * Shares this process's V8 compile cache with the threads and processes that it starts, which load many of the same modules.
+ * `enableCompileCache` affects only the calling thread, so the others need the environment variable.
  */
 import { getCompileCacheDir } from 'node:module';
 import { dirname } from 'node:path';
 
-/** To be added to the environment of a thread or process of our own, never of an agent or a check. */
+/** Returns environment variables for Skein's own threads and processes. Never pass them to an agent or a check. */
 export function compileCache(): Readonly<Record<string, string>> {
   const mine = getCompileCacheDir(); // `<directory>/<this version of Node>`
   return mine === undefined ? {} : { NODE_COMPILE_CACHE: dirname(mine) };

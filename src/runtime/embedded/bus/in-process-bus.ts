@@ -1,16 +1,16 @@
 /**
- * The bus inside one process: an exchange that delivers in a later turn of the event loop and never while a receiver is at work.
- * Nothing is lost in silence: messages wait for an address that is not attached; what expired or found its queue full goes to
- * `onUndelivered`.
+ * The message bus within one process. It drives an `Exchange`, which routes and queues messages, and delivers in a later turn of
+ * the event loop, so a receiver is never re-entered. Messages for an address without a receiver are queued. A message that
+ * expires or finds its queue full is reported to `onUndelivered`.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../../core/ports/index.ts';
 import { Exchange, type ExchangeOptions, PRESSURED_ABOVE } from '../../../core/protocol/index.ts';
 
-const SWEEP_MS = 1000; // a sweep walks everything that waits; a sender hears of an expiry this much late at most
+const SWEEP_MS = 1000; // a sweep scans all queued messages, so an expiry is reported up to this late
 
 export interface BusOptions extends Omit<ExchangeOptions, 'onReady'> {
-  /** The time by which senders stamp their messages. */
+  /** The clock that senders use to timestamp their messages. */
   readonly now: () => Millis;
 }
 
@@ -20,7 +20,7 @@ export function inProcessBus(options: BusOptions): Bus & Membership {
 
   const sweepLater = (): void => {
     sweeping = true;
-    // It keeps no process alive: whoever waits for an answer does.
+    // Unreferenced: a caller that awaits a reply is responsible for keeping the process alive.
     setTimeout(sweep, SWEEP_MS).unref();
   };
   const sweep = (): void => {
@@ -37,7 +37,7 @@ export function inProcessBus(options: BusOptions): Bus & Membership {
   return {
     send(envelope) {
       exchange.send(envelope);
-      if (!sweeping && !exchange.ready && exchange.waiting > 0) sweepLater(); // nobody takes it now
+      if (!sweeping && !exchange.ready && exchange.waiting > 0) sweepLater(); // no receiver can take the message now
     },
     pressured: (audience) => exchange.depth(audience) > PRESSURED_ABOVE,
     attach: (address, receive) => exchange.attach(address, receive),

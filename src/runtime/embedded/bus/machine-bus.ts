@@ -1,10 +1,11 @@
 /**
- * The bus of one machine as a host holds it: hosts of a realm that share a register find each other by it. Whose process is the
- * hub stands there under one key; the first to write it is, and when nobody can reach it any more the next one is. Owns who is
- * the hub; what a hub or a spoke does is theirs.
+ * Connects the hosts of a realm on one machine. One host is the hub, which listens on a Unix socket and routes all messages. The
+ * others are spokes, which connect to it. This file elects the hub through one key of the coordination store (`Register`): the
+ * first host to write the key wins, and another takes over when the hub becomes unreachable.
  *
- *   no entry, or its hub is gone ──▶ listen ──▶ compare and swap ──won──▶ hub        an entry of somebody else ──▶ spoke
- *                                                          └──lost──▶ spoke         (a hub too, which hung and was replaced)
+ *   no entry, or hub unreachable ──▶ listen ──▶ compare-and-swap ──won───▶ hub
+ *                                                                └─lost──▶ spoke
+ *   entry names another host ──▶ spoke (also a former hub that hung and was replaced)
  */
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
@@ -18,15 +19,15 @@ import { SocketHub } from './socket-hub.ts';
 import { SocketSpoke } from './socket-spoke.ts';
 
 const HUB = 'hub';
-const RETRY_MS = 100; // after an error of the register
+const RETRY_MS = 100; // delay after a coordination store error
 
 export interface MachineBusOptions extends Omit<SocketBusOptions, 'path'> {
   readonly register: Register;
-  /** Where sockets are made; short, because their paths end at 107 bytes. */
+  /** Directory for the sockets. It must be short, because a socket path is limited to 107 bytes. */
   readonly sockets?: string;
 }
 
-/** What stands in the register. */
+/** The value stored under the `hub` key. */
 interface HubEntry {
   /** `host:<realm>/<host>` */
   readonly host: string;
@@ -39,9 +40,9 @@ export class MachineBus implements Bus, Membership {
   readonly #receivers = new Map<string, Receive>();
   readonly #joined = new Map<string, Set<string>>();
   #bus: SocketHub | SocketSpoke | null = null;
-  /** Who is handing something over right now: it may be the one before, with what it had let in. */
+  /** The bus that is delivering a message right now. After a role change, this may still be the previous bus. */
   #speaking: SocketHub | SocketSpoke | null = null;
-  /** Of the entry by which this host is what it is. */
+  /** Revision of the hub entry on which the current role is based. */
   #revision = 0;
   #settling: Promise<void> | null = null;
   #forget: () => void = () => {};
@@ -52,7 +53,7 @@ export class MachineBus implements Bus, Membership {
     this.#name = `host:${options.identity.realm}/${options.identity.host}`;
   }
 
-  /** Rejects with `RegisterError`, or when no socket can be made. */
+  /** Joins the bus as hub or spoke. Rejects with `RegisterError`, or if the socket cannot be created. */
   static async open(options: MachineBusOptions): Promise<MachineBus> {
     const bus = new MachineBus(options);
     await bus.#settle();
@@ -68,7 +69,7 @@ export class MachineBus implements Bus, Membership {
     return (this.#speaking ?? this.#bus!).verify(envelope, again);
   }
 
-  /** The identity has new certificates. A hub needs none: it is the one who asks for them. */
+  /** Call when the identity has new certificates. Only spokes send theirs, because the hub does the checking. */
   certify(): void {
     if (this.#bus instanceof SocketSpoke) this.#bus.certify();
   }
@@ -105,14 +106,14 @@ export class MachineBus implements Bus, Membership {
     this.#bus!.leave(address, from);
   }
 
-  /** A hub takes its name off the register first, so that another host goes on at once. */
+  /** A hub first removes its entry from the coordination store, so that another host takes over immediately. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#forget();
     await this.#settling;
     const bus = this.#bus!;
     if (bus instanceof SocketSpoke) return void bus.close();
-    await this.#swap(this.#revision, null).catch(() => {}); // the others see that it is gone when they do not reach it
+    await this.#swap(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
     await bus.close();
   }
 
@@ -123,7 +124,9 @@ export class MachineBus implements Bus, Membership {
       .finally(() => (this.#settling = null));
   }
 
-  /** `unreachable`: the revision of an entry whose hub does not answer. */
+  /**
+   * Follows the current hub, or tries to become the hub. `unreachable` is the revision of an entry whose hub does not respond.
+   */
   async #settle(unreachable = 0): Promise<void> {
     const { register } = this.#options;
     const entry = await new Promise<Registered | null>((resolve, reject) =>
@@ -145,7 +148,7 @@ export class MachineBus implements Bus, Membership {
       if (swapped === null) await hub.close();
     }
     if (swapped === null) return this.#settle();
-    if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true }); // a killed process left it
+    if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true }); // left behind by a killed process
     this.#use(hub, swapped);
   }
 
@@ -162,14 +165,14 @@ export class MachineBus implements Bus, Membership {
       onUnreachable: () => this.#settleSoon(this.#revision),
       onBroken: (refusal, peer, told) => {
         this.#options.onBroken?.(refusal, peer, told);
-        // A hub whose key does not count any more is none.
+        // Replace a hub whose key is no longer valid.
         if (refusal.reason === 'bad-signature' && !told) this.#settleSoon(this.#revision);
       },
     });
     this.#use(spoke, revision);
   }
 
-  /** Everything that was attached and joined goes on there, and what had not arrived is sent again. */
+  /** Switches to `bus`: restores the receivers and memberships, and resends unacknowledged messages. */
   #use(bus: SocketHub | SocketSpoke, revision: number): void {
     const before = this.#bus;
     this.#bus = bus;
@@ -191,7 +194,7 @@ export class MachineBus implements Bus, Membership {
     });
   }
 
-  /** The new revision; null: somebody else was first. */
+  /** Compare-and-swaps the hub entry. Returns the new revision, or null if another host changed it first. */
   #swap(expected: number, entry: HubEntry | null): Promise<number | null> {
     return new Promise((resolve, reject) =>
       this.#options.register.swap(HUB, expected, entry === null ? null : JSON.stringify(entry), (error, swapped) => {

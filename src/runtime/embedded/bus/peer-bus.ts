@@ -1,11 +1,13 @@
 /**
- * The bus of hosts that reach each other directly, whatever carries their lines. Each host is the hub of what it says itself and a
- * spoke of every other one, so that nothing goes through a third host and none of them is needed by the rest.
+ * A peer-to-peer bus for hosts that connect to each other directly, over any transport (`Lines`). Each host is the hub (router)
+ * for the messages it sends, and a spoke (client) of every other host's hub. No message passes through a third host, and there is
+ * no single point of failure.
  *
- *   a says ──▶ exchange of a ──▶ line a-b ──▶ receiver of b        b says ──▶ exchange of b ──▶ line b-a ──▶ receiver of a
+ *   a sends ──▶ a's hub ──▶ connection ──▶ b's spoke ──▶ b's receiver
+ *   b sends ──▶ b's hub ──▶ connection ──▶ a's spoke ──▶ a's receiver
  *
- * What a host says waits in its own process: in turns for a pool, in a queue for each member of a group, until it expires for a host
- * that is not there. Owns who is there; it finds nobody itself: the lines say whom they hear of.
+ * Messages therefore queue in the sender's process. Those for an absent host wait there until they expire. This file tracks the
+ * known peers, and the transport discovers them.
  */
 import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
@@ -14,18 +16,18 @@ import type { Line } from './socket-frames.ts';
 import { SocketHub } from './socket-hub.ts';
 import { SocketSpoke } from './socket-spoke.ts';
 
-const PEERS_MAX = 255; // as many as a hub has places for
+const PEERS_MAX = 255; // matches the hub's limit on spokes
 
-/** How the hosts of one realm reach each other, below everything that they believe. Hosts are 12 hexadecimal digits. */
+/** An unauthenticated transport of byte streams (lines) between the hosts of a realm. A host id is 12 hexadecimal digits. */
 export interface Lines {
-  /** Ends with the code ECONNREFUSED when that host is not there. */
+  /** Opens a connection. It fails with the code ECONNREFUSED if the host is absent. */
   dial(host: string): Line;
   /** False while no host can be reached. */
   readonly isUp: boolean;
   listen(on: {
-    /** Another host began one. */
+    /** Called with each incoming connection. */
     readonly line: (line: Line) => void;
-    /** That host is there, now or still. */
+    /** Called when a host announces itself, which it does repeatedly. */
     readonly present: (host: string) => void;
   }): void;
   close(): Promise<void>;
@@ -38,11 +40,11 @@ export interface PeerBusOptions extends Omit<SocketBusOptions, 'path' | 'direct'
 export class PeerBus implements Bus, Membership {
   readonly #options: PeerBusOptions;
   readonly #hub: SocketHub;
-  /** By host. */
+  /** The spoke connected to each peer, by host id. */
   readonly #peers = new Map<string, SocketSpoke>();
   readonly #receivers = new Map<string, Receive>();
   readonly #joined = new Map<string, Set<string>>();
-  /** Who is handing something over right now. */
+  /** The hub or spoke that is delivering a message right now. */
   #speaking: SocketHub | SocketSpoke;
 
   constructor(options: PeerBusOptions) {
@@ -56,7 +58,7 @@ export class PeerBus implements Bus, Membership {
     return !this.#options.lines.isUp;
   }
 
-  /** Hosts whose messages are heard here. */
+  /** The hosts from which this host can currently receive messages. */
   get peers(): readonly string[] {
     return [...this.#peers].filter(([, { connected }]) => connected).map(([host]) => host);
   }
@@ -65,7 +67,7 @@ export class PeerBus implements Bus, Membership {
     return this.#speaking.verify(envelope, again);
   }
 
-  /** The identity has new certificates. */
+  /** Call when the identity has new certificates, to send them to the peers. */
   certify(): void {
     this.#hub.certify();
   }
@@ -125,7 +127,7 @@ export class PeerBus implements Bus, Membership {
       dial: () => lines.dial(host),
       onUnreachable: () => {
         if (this.#peers.get(host) === peer) this.#peers.delete(host);
-        peer.close(); // it is met again when it is heard of
+        peer.close(); // reconnects when the peer next announces itself
       },
     });
     this.#peers.set(host, peer);

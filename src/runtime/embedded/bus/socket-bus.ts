@@ -1,12 +1,12 @@
 /**
- * The bus between processes of one machine, over a unix socket. One process is the hub: it has the exchange, so that groups,
- * pools, order and expiry mean what they mean inside one process. The others are spokes: what they send goes to the hub, what is
- * for their addresses comes from it, at most 256 messages ahead of what their receivers took (and as many more of priority 0).
+ * Options and acknowledgement logic shared by both ends of the socket bus, which connects processes over a Unix socket. One
+ * process is the hub. It owns the exchange (routing and queues), so groups, pools, ordering and expiry work as they do within one
+ * process. The other processes are spokes, which send and receive everything through the hub. The hub sends at most 256 messages
+ * ahead of what a spoke's receiver has consumed, plus another 256 of priority 0.
  *
- *   spoke ── frames, acknowledged by number ──▶ hub: exchange ── frames ──▶ spoke: receiver ── `taken` ──▶ hub
+ *   spoke ── frames, acknowledged by number ──▶ hub ── frames ──▶ spoke's receiver ── `taken` ──▶ hub
  *
- * A connection that ends is made again, with a new handshake. What was under way is then sent again, so a message may come twice.
- * Here is what both ends have in common.
+ * A lost connection is reopened with a new handshake, and in-flight messages are resent, so delivery is at least once.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { type ConsumerNotice, type Envelope, parseSubject, type Refusal } from '../../../core/protocol/index.ts';
@@ -14,30 +14,36 @@ import type { Outgoing } from './socket-frames.ts';
 import type { SocketIdentity, SocketLink } from './socket-link.ts';
 import { isOwed } from './socket-control.ts';
 
-const ANSWER_EVERY = 64; // frames; those that only acknowledge, too
-const ANSWER_MESSAGES = 256; // a quarter of what may be unacknowledged: an answer costs as much as ten messages
+const ANSWER_EVERY = 64; // acknowledge at least every 64 frames, counting those that contain only acknowledgements
+const ANSWER_MESSAGES = 256; // a quarter of the send window; an acknowledgement costs as much as ten messages
 const ANSWER_MS = 2;
-const STALLED_MS = 30_000; // a peer that acknowledges nothing for so long does not read: its place goes to its next connection
+const STALLED_MS = 30_000; // a peer that acknowledges nothing for this long is not reading, and is disconnected
 
 export interface SocketBusOptions {
-  /** Of the socket. Whoever is reached by other lines has none. */
+  /** Path of the Unix socket. Empty when another transport is used. */
   readonly path: string;
   readonly identity: SocketIdentity;
-  /** The hub speaks for itself only: its spokes ask of every message whether it may, and tell it what they refuse. */
+  /** Peer-to-peer mode: the hub sends only its own host's messages. Spokes authorize each one and report rejections to it. */
   readonly direct?: boolean;
   readonly now: () => Millis;
   readonly onUndelivered: (envelope: Envelope, refusal: Refusal) => void;
   readonly onConsumer?: (notice: ConsumerNotice) => void;
-  /** Of the hub: messages in one queue. */
+  /** Hub only: the maximum number of messages in one queue. */
   readonly queueMax?: number;
-  /** A connection was ended because of what came over it, or did not; with whom, if that was known. `told`: the other side says so. */
+  /**
+   * Called when a connection is closed for a protocol error or timeout. `peer` is null before the handshake. The last argument is
+   * true if the other side reported the error.
+   */
   readonly onBroken?: (refusal: Refusal, peer: string | null, told: boolean) => void;
-  /** A host that belongs here sent what no honest one sends; it was refused. */
+  /** Called when a member of the realm sent something that a correct host never sends. The message was rejected. */
   readonly onBreach?: (breach: 'bad-signature' | 'gate-bypass', peer: string, detail: string) => void;
-  /** Of a message under another minor version these properties were left out, for its receiver here. */
+  /**
+   * Called when properties were dropped from a message of another minor version, because the local receiver does not know them.
+   */
   readonly onProjected?: (type: string, dropped: readonly string[]) => void;
 }
 
+/** Closes the connection if the peer has owed an acknowledgement for too long. */
 export function cutStalled(connection: SocketLink, { owedSince }: Outgoing, now: Millis): void {
   if (owedSince === null || now - owedSince < STALLED_MS) return;
   connection.cut({ reason: 'timed-out', detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms` });
@@ -47,7 +53,10 @@ export function isFromPool({ audience }: Envelope): boolean {
   return parseSubject(audience)?.kind === 'pool';
 }
 
-/** When the frames of one connection are acknowledged: soon, many at a time, and seldom where they are only answers themselves. */
+/**
+ * Decides when to acknowledge the frames of one connection. Acknowledgements are batched and delayed by at most 2 ms. Frames that
+ * contain only acknowledgements do not start that timer.
+ */
 export class Answers {
   readonly #say: (frames: number) => void;
   #frames = 0;

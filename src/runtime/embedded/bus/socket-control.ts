@@ -1,8 +1,14 @@
-/** What the two ends of a connection say to each other beside the messages that they carry. Never leaves the two. */
+/**
+ * Control messages that the two ends of a socket bus connection exchange alongside the application's messages: subscriptions,
+ * acknowledgements, flow control, certificates and signatures. They are never forwarded.
+ */
 import type { Id, Millis, Priority } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, type Envelope, makeEnvelope, Type } from '../../../core/protocol/index.ts';
 
-/** What the two ends say to each other beside the messages. */
+/**
+ * The contract of a control message. `do` is its kind, which determines the meaning of the other fields. A lane is the queue of
+ * one of the four priorities.
+ */
 export const LinkContract: Contract = defineContract(
   'bus.intent.link.v1',
   Type.Object({
@@ -21,13 +27,20 @@ export const LinkContract: Contract = defineContract(
       'certificate',
       'signed',
     ]),
-    /** signed: the id of the message that follows. */
+    /** The address concerned. For `signed`, the id of the message that follows. */
     address: Type.String(),
-    /** join, leave: of which group or pool. certificate, signed: its bytes in base64. taken: from this id on, else from the head. */
+    /**
+     * For `join` and `leave`, the group or pool. For `certificate` and `signed`, the bytes in base64. For `taken`, the id of the
+     * first message consumed, or empty to count from the head of the lane.
+     */
     other: Type.String(),
     /**
-     * got: [frame]. taken: by lane. back: of pools, by lane. to: [1] when what follows comes only for each `resume`. pressed: [1] when
-     * much waits for the address, [] when it no longer does.
+     * The meaning depends on the kind:
+     * - `got`: the number of the last frame received.
+     * - `taken`: how many messages the receiver consumed, per lane.
+     * - `back`: how many pool messages the receiver hands back, per lane.
+     * - `to`, which names the recipient of the following messages: [1] in pull mode, where each delivery needs a `resume`.
+     * - `pressed`: [1] when backpressure for the address starts, [] when it ends.
      */
     counts: Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 4 }),
     refusal: Type.Unknown(),
@@ -74,7 +87,7 @@ export const isMessage = (envelope: Envelope): boolean => envelope.type !== Link
 
 export const isCertificate = (envelope: Envelope): boolean => linkOf(envelope)?.do === 'certificate';
 
-/** Whether the other end answers a frame of these: what only acknowledges is acknowledged seldom. */
+/** Whether a frame with these envelopes needs a prompt acknowledgement. A frame of acknowledgements alone does not. */
 export function isOwed(envelopes: readonly Envelope[]): boolean {
   return envelopes.some((envelope) => linkOf(envelope)?.do !== 'got');
 }

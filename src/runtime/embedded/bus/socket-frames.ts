@@ -1,8 +1,8 @@
 /**
- * Envelopes over one connection as sealed frames: what waits, what is under way, and where one frame ends in what comes in.
- * Bounded on both sides of `write`: at most 1,024 messages or 4 MiB are unacknowledged, more urgent ones have a reserve, and
- * nothing is written while the socket says that it is full. What was under way when a connection ended is sent again on the next
- * one, first and in order. It seals nothing itself: the link does.
+ * Framing and flow control for one socket bus connection. `Outgoing` batches envelopes into frames and keeps them until they are
+ * acknowledged. The send window is 1,024 messages or 4 MiB, plus a reserve for urgent messages, and nothing is written while the
+ * socket's buffer is full. After a reconnect, unacknowledged messages are resent first, in order. Authenticating ("sealing") a
+ * frame is left to `SocketLink`.
  */
 import type { Duplex } from 'node:stream';
 import { Lanes, type Millis, type Priority } from '../../../core/kernel/index.ts';
@@ -21,20 +21,22 @@ import { isOwed } from './socket-control.ts';
 
 const UNDER_WAY_MAX = 1024;
 const UNDER_WAY_BYTES_MAX: number = 4 * 1024 * 1024;
-const UNDER_WAY_RESERVE = 256; // for control and replies
-const QUEUE_MAX: number = 64 * 1024; // as in one process
+const UNDER_WAY_RESERVE = 256; // for control messages and replies
+const QUEUE_MAX: number = 64 * 1024; // the same limit as on the in-process bus
 const QUEUE_RESERVE = 1024;
-const FLUSH_MS = 1; // what is not urgent waits so long for company; Node's timers know no less
+const FLUSH_MS = 1; // batching delay for messages that are not urgent; the minimum for a Node timer
 
-/** Bytes in order between two processes, or an end: a socket, or what does the same over a server. Says `connect` when they may flow. */
+/** An ordered byte stream between two processes: a socket, or an equivalent over a message broker. Emits `connect` when ready. */
 export type Line = Duplex & { readonly bytesRead: number };
 
 /** A connection on which frames may be sent. */
 export interface FrameLine {
   readonly socket: Line;
-  /** By which both ends number their contracts now. */
+  /** The contract numbers that both ends currently use. */
   readonly table: WireTable;
-  /** The frame that the builder holds, sealed; null: not now, `Outgoing.flushSoon` is called when it may be. */
+  /**
+   * Authenticates and returns the builder's frame. Returns null if it cannot yet, and `Outgoing.flushSoon` is called when it can.
+   */
   seal(builder: FrameBuilder): Uint8Array | null;
 }
 
@@ -47,18 +49,19 @@ interface UnderWay {
 
 export interface OutgoingOptions {
   readonly now: () => Millis;
-  /** What has to be said right before a message: its author's signature. */
+  /** Returns the control message that must directly precede this message (its author's signature), or null. */
   readonly before: (envelope: Envelope) => Envelope | null;
   readonly onRefused: (envelope: Envelope, refusal: Refusal) => void;
 }
 
+/** The send queue for one peer. It outlives individual connections. */
 export class Outgoing {
   readonly #options: OutgoingOptions;
   readonly #lanes: Lanes<Envelope> = new Lanes(QUEUE_MAX, QUEUE_RESERVE);
   #builder: FrameBuilder | null = null;
   #table: WireTable | null = null;
   #again: Envelope[] = [];
-  /** The newest acknowledgement for the other end, which stands for all before it. */
+  /** The latest acknowledgement for the other end. Acknowledgements are cumulative. */
   #answer: Envelope | null = null;
   #underWay: UnderWay[] = [];
   #messages = 0;
@@ -78,7 +81,7 @@ export class Outgoing {
     return this.#lanes.size + this.#again.length + this.#messages;
   }
 
-  /** Since when the other end owes an acknowledgement; null: it owes none. */
+  /** When the oldest frame that needs an acknowledgement was sent, or null if there is none. */
   get owedSince(): Millis | null {
     return this.#underWay.find(({ envelopes }) => isOwed(envelopes))?.since ?? null;
   }
@@ -90,14 +93,14 @@ export class Outgoing {
     return true;
   }
 
-  /** In its turn, and past everything when no more may be under way: two full ends would wait for each other. */
+  /** Queues an acknowledgement. It bypasses a full send window, because two ends with full windows would otherwise deadlock. */
   answer(got: Envelope): void {
     this.#answer = got;
     this.#lanes.push(got, got.priority);
     this.flushSoon();
   }
 
-  /** Begins on a new connection. `keep`: what still means something there. */
+  /** Starts sending on a new connection. `keep` selects the pending envelopes that are still relevant there. */
   connect(line: FrameLine, keep: (envelope: Envelope) => boolean): void {
     this.#again = [...this.#underWay.flatMap(({ envelopes }) => envelopes), ...this.#again].filter(keep);
     this.#lanes.remove((envelope) => !keep(envelope));
@@ -120,12 +123,12 @@ export class Outgoing {
     this.#timer = null;
   }
 
-  /** Everything that was not acknowledged, in order. */
+  /** Returns every unacknowledged envelope in order, and empties the queue. */
   left(): readonly Envelope[] {
     return [...this.#underWay.flatMap(({ envelopes }) => envelopes), ...this.#again, ...this.#lanes.remove(() => true)];
   }
 
-  /** The other end has this frame of the connection, and all before it. */
+  /** Records that the other end has received this frame and all earlier ones. */
   acknowledged(number: number): void {
     while (this.#underWay.length > 0 && this.#underWay[0]!.number <= number) {
       const { envelopes, bytes } = this.#underWay.shift()!;
@@ -135,7 +138,7 @@ export class Outgoing {
     if (this.#lanes.size + this.#again.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) this.flushSoon();
   }
 
-  /** At the end of this turn: what is sent in one turn shares frames. */
+  /** Flushes at the end of this event loop turn, so that messages sent in one turn share frames. */
   flushSoon(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
@@ -154,7 +157,7 @@ export class Outgoing {
         this.#builder = new FrameBuilder(line.table);
         this.#table = line.table;
       }
-      // Only while the other end owes an answer: so one that never gives any is cut.
+      // Bypass the window only while the peer owes an acknowledgement, so that the stall timeout bounds the excess.
       if (this.#messages >= UNDER_WAY_MAX + UNDER_WAY_RESERVE && this.#answer !== null && this.owedSince !== null) {
         this.#again.push(this.#answer);
         this.#answer = null;
@@ -178,7 +181,7 @@ export class Outgoing {
       this.#underWay.push({ number: this.#number, envelopes, bytes: frame.length, since: this.#options.now() });
       this.#messages += envelopes.length;
       this.#bytes += frame.length;
-      this.#isFull = !line.socket.write(frame); // goes on with `drain`: else the frames would pile up in memory
+      this.#isFull = !line.socket.write(frame); // wait for `drain`, or frames would pile up in memory
     }
   }
 
@@ -189,13 +192,13 @@ export class Outgoing {
     const first = builder.add(before);
     if (first !== 'added') return first;
     const added = builder.add(envelope);
-    if (added !== 'full' || !alone) return added; // a signature at the end of a frame is said again in the next one
+    if (added !== 'full' || !alone) return added; // a signature left at the end of a frame is repeated in the next
     return { reason: 'invalid', detail: `message ${envelope.id} and its signature do not fit into ${FRAME_BYTES_MAX} bytes` };
   }
 
   #next(adding: number): Envelope | undefined {
     const again = this.#again[0];
-    if (again !== undefined) return again; // was within the window before
+    if (again !== undefined) return again; // a resent message was already admitted to the window
     const messages = this.#messages + adding;
     if (messages >= UNDER_WAY_MAX + UNDER_WAY_RESERVE) return undefined;
     const isFull = messages >= UNDER_WAY_MAX || this.#bytes + this.#builder!.bytes >= UNDER_WAY_BYTES_MAX;
@@ -208,7 +211,10 @@ export class Outgoing {
   }
 }
 
-/** Cuts what comes over a connection into records and frames, by the length that each says of itself. `broken`: it cannot be one. */
+/**
+ * Splits the incoming byte stream into handshake records and frames, using the big-endian length at offset 8 of each. Calls
+ * `broken` if a length is invalid.
+ */
 export function readUnits(socket: Line, onUnit: (unit: Uint8Array) => void, broken: (refusal: Refusal) => void): void {
   let rest: Uint8Array = new Uint8Array(0);
   socket.on('data', (chunk: Uint8Array) => {

@@ -1,9 +1,11 @@
 /**
- * The hub of the socket bus: one process with the exchange, and a place for each process that is a spoke. What a lost member of a pool
- * had not taken goes to another member. When the hub ends, what waits in its exchange is lost: whoever needs it keeps it until it is
- * answered. A spoke hears for which audiences much waits here, so that `pressured` means the same everywhere. The hub asks of every
- * message whether its spoke may say it; the spokes believe the hub in that, except where a contract needs its author's own signature,
- * which goes with the message to its receiver.
+ * The hub of the socket bus: the process that owns the exchange (routing and queues) and serves the other processes, called
+ * spokes. Pool messages that a disconnected member had not consumed go to another member. Queued messages are lost when the hub
+ * exits, so a sender that needs delivery keeps a message until it is acknowledged.
+ *
+ * The hub tells spokes which audiences are under backpressure, so `pressured` works in every process. It also checks that a spoke
+ * is authorized to send each message. Receiving spokes trust that check, unless the contract requires the author's signature,
+ * which then travels with the message.
  */
 import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
@@ -17,34 +19,34 @@ import type { SocketLink } from './socket-link.ts';
 import { SocketTrust } from './socket-trust.ts';
 import { isMessage, type Link, link, linkOf } from './socket-control.ts';
 
-const AHEAD_MAX = 256; // a turn's worth for a receiver
+const AHEAD_MAX = 256; // prefetch per address: about what a receiver handles in one turn
 const AHEAD_RESERVE = 256;
-const SPOKES_MAX = 256; // processes of one machine, or hosts of one realm
-const SOURCES_MAX: number = 64 * 1024; // of whom the hub knows where an undelivered message goes back to
+const SPOKES_MAX = 256; // processes on one machine, or hosts in one realm
+const SOURCES_MAX: number = 64 * 1024; // senders whose spoke is remembered, in order to return undelivered messages
 const SWEEP_MS = 1000;
-const OVERLOADS_MAX = 4096; // in a second: it sends on into a full queue, and others find no place in it
-const EASED_MS = 1; // much less than what still waits then takes, so that a receiver is never without work
+const OVERLOADS_MAX = 4096; // per second; a spoke that keeps sending to a full queue crowds out the others
+const EASED_MS = 1; // backpressure poll interval; far shorter than the backlog takes, so receivers never idle
 
-/** What a spoke's address was sent and has not taken. */
+/** Delivery state of one address on a spoke. `ahead` has the messages sent but not yet consumed, per priority lane. */
 interface Forward {
   spoke: Spoke;
   readonly ahead: [Envelope[], Envelope[], Envelope[], Envelope[]];
   count: number;
-  /** It was demoted. */
+  /** The exchange has demoted this slow receiver to pull mode, in which it must ask for messages with `resume`. */
   pull: boolean;
-  /** It gave back what came from a pool: another member has to take that, until its `resume`. */
+  /** The receiver handed pool messages back. They go to other members until it sends `resume`. */
   full: boolean;
-  /** And the spoke knows: what it took is no reason to send more, its `resume` is. */
+  /** The spoke has been notified of pull mode, so only `resume` triggers further deliveries, and `taken` does not. */
   told: boolean;
 }
 
 interface Spoke {
   readonly name: string;
   readonly outgoing: Outgoing;
-  /** By lane: whose messages are being sent. */
+  /** For each priority lane, the address that messages are currently being sent to. */
   to: [string, string, string, string];
   link: SocketLink | null;
-  /** In this second. */
+  /** Messages from this spoke that found a full queue in the current second. */
   overloads: number;
   lastSource: string;
 }
@@ -56,7 +58,7 @@ export class SocketHub implements Bus, Membership {
   /** By address. */
   readonly #forwards = new Map<string, Forward>();
   readonly #sources = new Map<string, Spoke>();
-  /** Audiences for which much waits, and who was told so. */
+  /** Audiences under backpressure, with the spokes that have been notified. */
   readonly #pressed = new Map<string, Set<Spoke>>();
   readonly #links = new Set<SocketLink>();
   readonly #trust: SocketTrust;
@@ -73,22 +75,22 @@ export class SocketHub implements Bus, Membership {
       ...(options.queueMax === undefined ? {} : { queueMax: options.queueMax }),
     });
     this.#server = createServer((socket) => this.accept(socket));
-    this.#server.maxConnections = 2 * SPOKES_MAX; // the other half may be strangers, for ten seconds each
+    this.#server.maxConnections = 2 * SPOKES_MAX; // leaves room for unauthenticated connections, which time out after 10 s
     this.#tending = setInterval(() => this.#tend(), SWEEP_MS);
     this.#tending.unref();
   }
 
-  /** For the `verify` of this process's host. */
+  /** Checks the authenticity of a message on behalf of the local host. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#trust.verify(envelope, again);
   }
 
-  /** Shows the certificates once more, because there are new ones: to spokes that ask for them. */
+  /** Resends this host's certificates to all connected spokes. Call it when there are new ones. */
   certify(): void {
     for (const spoke of this.#spokes.values()) if (spoke.link !== null) this.#certify(spoke);
   }
 
-  /** A socket that a dead process left behind is replaced; a live one is an error. */
+  /** Listens on the socket path. Replaces a socket left by a dead process, and throws if a live process is listening. */
   async listen(): Promise<void> {
     const { path } = this.#options;
     if (await isListening(path)) throw new Error(`another process listens on ${path}: connect to it instead`);
@@ -134,11 +136,11 @@ export class SocketHub implements Bus, Membership {
     this.#bus.leave(address, from);
   }
 
-  /** Somebody wants to be a spoke. */
+  /** Accepts an incoming connection from a would-be spoke. */
   accept(socket: Line): void {
     let spoke: Spoke | null = null;
     const answers = new Answers((frames) => {
-      // On the next connection the same number would acknowledge what has not arrived.
+      // Frame numbers are per connection. On a newer connection, this number would acknowledge the wrong frames.
       if (spoke?.link === connection) spoke.outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
@@ -160,7 +162,7 @@ export class SocketHub implements Bus, Membership {
     });
   }
 
-  /** A process that comes again goes on where it was. */
+  /** Registers a spoke after its handshake. A spoke that reconnects keeps its state. */
   #welcome(connection: SocketLink): Spoke | null {
     const name = connection.peer!;
     let spoke = this.#spokes.get(name);
@@ -189,13 +191,15 @@ export class SocketHub implements Bus, Membership {
     spoke.link = connection;
     spoke.lastSource = '';
     spoke.to = ['', '', '', ''];
-    // What it had not taken is sent again from its forwards, once it has attached them.
+    // Unconsumed messages are resent from `#forwards` once the spoke attaches its addresses again.
     spoke.outgoing.connect(connection, (envelope) => linkOf(envelope)?.do === 'undelivered');
     if (this.#options.direct === true) this.#certify(spoke);
     return spoke;
   }
 
-  /** No frame takes it, so the spoke will never say that it was taken. */
+  /**
+   * Releases the prefetch slot of a message that could not be put in a frame, since the spoke will never report it as consumed.
+   */
   #unsent(name: string, envelope: Envelope): void {
     for (const [address, forward] of this.#forwards) {
       const lane = forward.ahead[envelope.priority];
@@ -206,7 +210,7 @@ export class SocketHub implements Bus, Membership {
     }
   }
 
-  /** Somebody who is away gives its place to somebody new; what it had not taken waits for it as for anybody. */
+  /** Evicts one disconnected spoke to make room. Its unconsumed messages return to the exchange. */
   #forgetAbsent(): void {
     const absent = [...this.#spokes.values()].find(({ link: connection }) => connection === null);
     if (absent === undefined) return;
@@ -222,7 +226,7 @@ export class SocketHub implements Bus, Membership {
     for (const said of this.#trust.certificates()) outgoing.push(link(said, this.#options.now()));
   }
 
-  /** Cuts who does not read; renewals are begun by the spokes. */
+  /** Runs every second to time out handshakes and close stalled connections. Session renewal is started by the spokes. */
   #tend(): void {
     for (const each of this.#links) each.tend();
     for (const spoke of this.#spokes.values()) {
@@ -237,13 +241,13 @@ export class SocketHub implements Bus, Membership {
     for (const [address, forward] of this.#forwards) if (forward.spoke === spoke) this.#stop(address, forward);
   }
 
-  /** What came from a pool goes to another member; the rest is for this address and waits until it is attached again. */
+  /** Detaches an address. Its pool messages go to other members, and the rest wait until it is attached again. */
   #stop(address: string, forward: Forward): void {
     this.#bus.detach(address);
     forward.ahead.forEach((_, lane) => this.#takeBack(forward, lane as Priority, Infinity));
   }
 
-  /** The first so many of a lane that came from a pool. */
+  /** Returns the first `count` pool messages of a lane to the exchange. */
   #takeBack(forward: Forward, lane: Priority, count: number): void {
     const back: Envelope[] = [];
     forward.ahead[lane] = forward.ahead[lane].filter((envelope) => {
@@ -267,7 +271,7 @@ export class SocketHub implements Bus, Membership {
     const said = linkOf(envelope);
     if (said === null || this.#trust.heard(said, connection)) return;
     const { address, other, counts } = said;
-    // Nobody takes what is for another host: whom a hub of its own serves could be anywhere.
+    // In peer-to-peer mode a spoke may use only its own host's addresses, so it cannot receive another host's messages.
     if (this.#options.direct === true && !isPartOf(address, spoke.name)) return;
     const forward = this.#forwards.get(address);
     if (said.do === 'undelivered') return this.#refused(spoke, said);
@@ -300,13 +304,13 @@ export class SocketHub implements Bus, Membership {
     }
   }
 
-  /** A spoke did not hand on what was said here: only it may say so of what is for it. */
+  /** Handles a spoke's report that it rejected a message. Only the spoke that owns the address may report this. */
   #refused(spoke: Spoke, { address, envelope, refusal }: Link): void {
     if (this.#options.direct !== true || this.#forwards.get(address)?.spoke !== spoke) return;
     this.#options.onUndelivered(envelope as Envelope, refusal as Refusal);
   }
 
-  /** Tells a spoke of which audiences of its messages more waits than senders of bulk should add to. */
+  /** Notifies a spoke of backpressure on the audiences of the messages it has just sent. */
   #press(spoke: Spoke, envelopes: readonly Envelope[]): void {
     let last = '';
     for (const { audience } of envelopes) {
@@ -321,6 +325,7 @@ export class SocketHub implements Bus, Membership {
     }
   }
 
+  /** Notifies spokes when backpressure on an audience has ended. */
   #ease(): void {
     for (const [audience, told] of this.#pressed) {
       if (this.#bus.pressured(audience)) continue;
@@ -332,7 +337,7 @@ export class SocketHub implements Bus, Membership {
     if (this.#pressed.size > 0) setTimeout(() => this.#ease(), EASED_MS).unref();
   }
 
-  /** The last who attaches an address has it, with everything that was not taken. */
+  /** Attaches an address to a spoke. The latest spoke to attach an address takes it over, with all unconsumed messages. */
   #attachSpoke(spoke: Spoke, address: string): void {
     const forward: Forward = this.#forwards.get(address) ?? {
       spoke,
@@ -344,7 +349,7 @@ export class SocketHub implements Bus, Membership {
     };
     forward.spoke = spoke;
     forward.told = false;
-    forward.full = false; // who attaches knows nothing of it, and would never say `resume`
+    forward.full = false; // the spoke does not know this flag was set, so it would never send `resume`
     this.#forwards.set(address, forward);
     for (const envelope of forward.ahead.flat()) this.#forward(forward, address, envelope);
     this.#bus.detach(address);
@@ -375,7 +380,8 @@ export class SocketHub implements Bus, Membership {
     if (spoke !== undefined && refusal.reason === 'overloaded' && (spoke.overloads += 1) === OVERLOADS_MAX) {
       const detail = `${spoke.name} sent ${OVERLOADS_MAX} messages to a full queue within a second: check \`pressured\` before sending`;
       const { link: connection } = spoke;
-      setImmediate(() => setImmediate(() => connection?.cut({ reason: 'overloaded', detail }))); // it hears of them first
+      // Deferred, so the rejections are sent first.
+      setImmediate(() => setImmediate(() => connection?.cut({ reason: 'overloaded', detail })));
     }
     const back = (): Envelope => link({ do: 'undelivered', envelope, refusal }, this.#options.now());
     if (spoke === undefined || spoke.link === null || !spoke.outgoing.push(back())) {

@@ -1,7 +1,7 @@
 /**
- * One connection between two hosts, from the first byte: the meeting, then frames under its session, renewed on the way when the
- * session or a key grows old. It lets nothing through that the door refuses, and ends with a word why. It knows no queue and
- * no address: what it read it hands on, what is to be sent it is given.
+ * One authenticated connection between two hosts. It performs the handshake (`Meeting`), then exchanges frames under the
+ * resulting session, which it renews when the session or a key is about to expire. Every incoming frame is authenticated by
+ * `FrameDoor`. On an error it sends the peer the reason and closes. Queueing and routing are left to the hub and the spoke.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, equalBytes, type Millis } from '../../../core/kernel/index.ts';
@@ -29,28 +29,32 @@ import {
 import { type FrameLine, type Line, readUnits } from './socket-frames.ts';
 import { isCertificate } from './socket-control.ts';
 
-const HELLO = 1; // kinds of a record
+const HELLO = 1; // record types, stored in byte 4 of a handshake record
 const REFUSAL = 5;
-const CUT_MS = 1000; // in which the other side may read why
+const CUT_MS = 1000; // time for the peer to read the reason before the socket is destroyed
 
-/** Who a host is on its connections. */
+/** The identity and keys that a host uses on its connections. */
 export interface SocketIdentity {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Grows with every start of this process. */
+  /** Increases with every start of the host. */
   readonly incarnation: number;
   readonly crypto: Crypto;
   readonly ring: KeyRing;
-  /** Reads on in the log of the ring, before somebody is met who may be new. A promise where that takes time; it never rejects. */
+  /**
+   * Updates the key ring from the membership log, in case the peer has just joined. May return a promise, which never rejects.
+   */
   readonly refresh?: () => void | Promise<void>;
-  /** The current key of this host or of one of its agents. */
+  /** Returns the current signing key of this host or of one of its agents. */
   readonly signer: (member: string, now: Millis) => Signer;
-  /** What this host speaks; the bus adds its own contract. */
+  /** The contracts that this host supports. The bus adds its own control contract. */
   readonly contracts: ContractRegistry;
-  /** Certificates by which this host speaks for its agents, as they are now. */
+  /** Returns the current certificates that authorize this host to send on behalf of its agents. */
   readonly certificates?: () => readonly Uint8Array[];
-  /** `session` (default): a keyed tag for each frame. `signature`: the host's own, which a third party can check. */
+  /**
+   * How frames are authenticated. `session` (default) uses a MAC. `signature` uses the host's key, so third parties can verify.
+   */
   readonly frames?: 'session' | 'signature';
 }
 
@@ -59,18 +63,18 @@ export interface LinkOptions {
   readonly identity: SocketIdentity;
   readonly door: FrameDoor;
   readonly now: () => Millis;
-  /** The host to begin with; null: the other side begins. */
+  /** The host with which this side starts the handshake, or null on the listening side. */
   readonly peer: string | null;
-  /** The number of the next signed frame to that host; counted over all its connections of this incarnation. */
+  /** Returns the sequence number of the next signed frame to `peer`. It counts across all connections of this incarnation. */
   readonly nextSigned: (peer: string) => number;
-  /** Once, when frames may be sent. */
+  /** Called once, when the first handshake completes and frames may be sent. */
   readonly onMet: (link: SocketLink) => void;
-  /** After every renewal. */
+  /** Called after every session renewal. */
   readonly onRenewed: () => void;
   readonly onFrame: (envelopes: readonly Envelope[]) => void;
-  /** A frame does not belong to the key that it names. */
+  /** Called when a frame does not verify under the key that it names. */
   readonly onForged: (refusal: Refusal, key: Uint8Array) => void;
-  /** `told`: the other side refused. */
+  /** Called when the connection is closed with an error. The last argument is true if the peer reported it. */
   readonly onBroken: (refusal: Refusal, peer: string | null, told: boolean) => void;
 }
 
@@ -84,7 +88,7 @@ export class SocketLink implements FrameLine {
   #hellos = 0;
   #met: Met | null = null;
   #over = false;
-  /** What was read already behind a frame that waits; null: none waits. */
+  /** Input buffered behind a frame that is waiting for a key ring refresh. Null if no frame is waiting. */
   #held: Uint8Array[] | null = null;
 
   constructor(options: LinkOptions) {
@@ -106,12 +110,12 @@ export class SocketLink implements FrameLine {
     return this.#met.table;
   }
 
-  /** The name of the other host; null before it has shown who it is. */
+  /** The name of the other host, or null until it has authenticated. */
   get peer(): string | null {
     return this.#met?.session.peer ?? null;
   }
 
-  /** Says hello, first or once more. */
+  /** Starts a handshake, either the first or a renewal. */
   begin(): void {
     const { now, peer } = this.#options;
     assert(peer !== null, 'the listening side must not start the handshake');
@@ -122,7 +126,7 @@ export class SocketLink implements FrameLine {
     this.socket.write(send);
   }
 
-  /** To be called every second or so: gives up a meeting that takes too long, renews what grows old. */
+  /** Call about once a second. Times out a slow handshake, and renews the session when it is due or a key has changed. */
   tend(): void {
     const now = this.#options.now();
     if (this.#met === null) {
@@ -146,14 +150,14 @@ export class SocketLink implements FrameLine {
         ? sealSigned(this.#self.signer(now()), nextSigned(session.peer), now())
         : sealInSession(session, now());
     if (sealed === null) {
-      this.tend(); // used up: the next session is on its way
+      this.tend(); // the session is exhausted, so start a renewal
       return null;
     }
     const { seal, ...claims } = sealed;
     return builder.seal({ ...claims, from: host, to: session.peer.slice(-host.length), incarnation }, seal);
   }
 
-  /** Ends the connection and tells the other side why, if it still reads. */
+  /** Closes the connection and sends the reason to the peer. The second argument is true if the peer reported the error. */
   cut(refusal: Refusal, told = false): void {
     if (this.#over) return;
     this.#over = true;
@@ -188,7 +192,7 @@ export class SocketLink implements FrameLine {
       if (!read.ok) return this.cut(read.refusal);
       envelopes.push(read.value);
     }
-    // Its agent may have been let in a moment ago, and a certificate is shown once.
+    // A certificate is sent only once and its agent may have just joined, so refresh the key ring before checking it.
     const reading = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
     if (reading === undefined) this.#options.onFrame(envelopes);
     else void this.#handOnAfter(reading, envelopes);
@@ -200,8 +204,8 @@ export class SocketLink implements FrameLine {
     this.socket.pause();
     await reading;
     this.#held = null;
-    if (this.#over || this.socket.destroyed) return; // not acknowledged: it comes again on the next connection
-    this.socket.resume(); // in a later tick
+    if (this.#over || this.socket.destroyed) return; // unacknowledged, so it is resent on the next connection
+    this.socket.resume(); // takes effect in a later tick
     this.#options.onFrame(envelopes);
     for (const unit of held) this.#take(unit);
   }
@@ -210,11 +214,11 @@ export class SocketLink implements FrameLine {
     const { now, peer } = this.#options;
     const time = now();
     if (bytes[4] === REFUSAL) return this.cut(toldRefusal(bytes), true);
-    if (bytes[4] === HELLO) this.#meeting = null; // the one before was given up
+    if (bytes[4] === HELLO) this.#meeting = null; // the peer abandoned any earlier handshake
     if (this.#meeting === null) {
       if (peer !== null) return this.cut({ reason: 'invalid', detail: `${peer} sent an unexpected handshake reply` });
       this.#hellos += 1;
-      // A hello costs an exchange of keys: at once for a renewal or two, and then one each second.
+      // Each handshake costs a key exchange, so allow a burst of three and then one per second.
       if (this.#hellos > 3 + (time - this.#began) / 1000)
         return this.cut({
           reason: 'overloaded',

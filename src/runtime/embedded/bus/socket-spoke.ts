@@ -1,6 +1,7 @@
 /**
- * A spoke of the socket bus: one process that reaches all others through the hub. It connects again by itself, for as long as it is
- * open; what the hub had not acknowledged is then sent again, first and in order.
+ * A spoke of the socket bus: a process that reaches all others through the hub, which routes the messages. It reconnects
+ * automatically until it is closed, and then resends unacknowledged messages first, in order. The control messages (`to`,
+ * `taken`, `back` and so on) are defined in `socket-control.ts`.
  */
 import { connect } from 'node:net';
 import { assert, type Priority } from '../../../core/kernel/index.ts';
@@ -25,23 +26,23 @@ const SWEEP_MS = 1000;
 const RETRY_MS = 10;
 const RETRY_MS_MAX = 1000;
 
-/** One address of a spoke, with an exchange of its own: what was sent ahead waits here in its lanes. */
+/** One address attached on this spoke. Its own exchange buffers prefetched messages in four lanes, one per priority. */
 interface Local {
   readonly receive: Receive;
   exchange: Exchange;
-  /** What comes now comes only for each `resume`. */
+  /** Pull mode: the hub delivers only after each `resume`. */
   pull: boolean;
-  /** It refused a message of a pool and has said nothing since. */
+  /** The receiver declined a pool message and has not called `resume` since. */
   full: boolean;
   taken: [number, number, number, number];
 }
 
 export interface SocketSpokeOptions extends SocketBusOptions {
-  /** The host whose process is the hub: nobody else is believed to be it. */
+  /** The name of the hub's host. The handshake fails with any other host. */
   readonly hub: string;
-  /** Begins a line to the hub; default: over the socket. */
+  /** Opens a connection to the hub. Default: connect to the Unix socket. */
   readonly dial?: () => Line;
-  /** Nobody listens there, or who does has said nothing for as long as a handshake may take. It goes on trying. */
+  /** Called when nothing listens at the hub's address, or the hub stays silent past the handshake timeout. Retries continue. */
   readonly onUnreachable?: () => void;
 }
 
@@ -52,10 +53,10 @@ export class SocketSpoke implements Bus, Membership {
   #hub: { readonly host: string; readonly path: string };
   readonly #locals = new Map<string, Local>();
   readonly #joined = new Map<string, Set<string>>();
-  /** Audiences for which much waits in the hub. */
+  /** Audiences that are under backpressure in the hub. */
   readonly #pressed = new Set<string>();
   #socket: Line | null = null;
-  /** Once the two have met. */
+  /** Set once the handshake has completed. */
   #link: SocketLink | null = null;
   #to: [string, string, string, string] = ['', '', '', ''];
   #failures = 0;
@@ -81,12 +82,12 @@ export class SocketSpoke implements Bus, Membership {
     return this.#link !== null;
   }
 
-  /** For the `verify` of this process's host. */
+  /** Checks the authenticity of a message on behalf of the local host. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#trust.verify(envelope, again);
   }
 
-  /** Shows the certificates once more, because there are new ones. */
+  /** Resends this host's certificates. Call it when there are new ones. */
   certify(): void {
     for (const said of this.#trust.certificates()) this.#say(said);
   }
@@ -98,7 +99,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
-  /** All audiences are reached through the hub: what waits for it waits for each of them. */
+  /** All messages pass through the hub, so a backlog to the hub is backpressure on every audience. */
   pressured(audience: string): boolean {
     return this.#outgoing.size > PRESSURED_ABOVE || this.#pressed.has(audience);
   }
@@ -139,22 +140,22 @@ export class SocketSpoke implements Bus, Membership {
   leave(address: string, from: string): void {
     if (this.#joined.get(address)?.delete(from) !== true) return;
     const said = { do: 'leave', address, other: from } as const;
-    // The hub keeps members that are away, so this is kept for it like a message.
+    // The hub keeps the memberships of disconnected spokes, so a `leave` must be queued until the next connection.
     if (this.#link === null) this.#outgoing.push(link(said, this.#options.now()));
     else this.#say(said);
   }
 
-  /** Another process is the hub now. What the one before had not acknowledged is sent to this one, first and in order. */
+  /** Switches to a new hub. Messages that the old hub had not acknowledged are sent to the new one first, in order. */
   follow(host: string, path: string): void {
     if (host === this.#hub.host && path === this.#hub.path) return;
     this.#hub = { host, path };
     this.#failures = 0;
-    if (this.#retry === null) return void this.#socket?.destroy(); // its end begins the next one
+    if (this.#retry === null) return void this.#socket?.destroy(); // the `close` handler reconnects
     clearTimeout(this.#retry);
     this.#connect();
   }
 
-  /** Answers what the hub has not acknowledged, in order: whoever goes on in its place sends it again. */
+  /** Closes the spoke and returns the unacknowledged messages in order, so that its replacement can resend them. */
   close(): readonly Envelope[] {
     this.#closed = true;
     this.#stopSweeping();
@@ -179,7 +180,7 @@ export class SocketSpoke implements Bus, Membership {
       },
     });
     const stopTending = sharedInterval(SWEEP_MS, () => {
-      if (!this.#closed) connection.tend(); // the keys are wiped on closing, before the socket reports its end
+      if (!this.#closed) connection.tend(); // on close, the keys are wiped before the socket emits `close`
     });
     let absent = false;
     socket.on('connect', () => connection.begin());
@@ -208,7 +209,8 @@ export class SocketSpoke implements Bus, Membership {
     this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || linkOf(envelope)?.do === 'leave');
     for (const said of this.#trust.certificates()) this.#say(said);
     for (const [address, local] of this.#locals) {
-      // The hub sends again what it has not heard to be taken, so what waits here would come twice and out of order.
+      // The hub resends everything not reported as consumed. Drop the buffered messages, or they would be duplicated and
+      // reordered.
       local.exchange = this.#exchange(address);
       local.taken = [0, 0, 0, 0];
       [local.pull, local.full] = [false, false];
@@ -223,7 +225,8 @@ export class SocketSpoke implements Bus, Membership {
       const address = this.#to[envelope.priority];
       const refusal = this.#trust.hear(envelope, connection);
       if (refusal !== null) return this.#refuse(address, envelope, refusal);
-      return this.#locals.get(address)?.exchange.arrive(address, envelope); // of a detached one the hub takes it back
+      // If the address is detached, the hub still has the message.
+      return this.#locals.get(address)?.exchange.arrive(address, envelope);
     }
     const said = linkOf(envelope);
     if (said !== null && this.#trust.heard(said, connection)) return;
@@ -249,7 +252,10 @@ export class SocketSpoke implements Bus, Membership {
     return exchange;
   }
 
-  /** Counts as taken, by its id: others may wait before it. A hub that speaks for itself hears why; one that passes on has asked itself. */
+  /**
+   * Rejects a message and frees its prefetch slot, by id because other messages may be queued before it. The reason is sent only
+   * in peer-to-peer mode, where the hub is the sender. A relaying hub does its own checks.
+   */
   #refuse(address: string, envelope: Envelope, refusal: Refusal): void {
     this.#say({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
     if (this.#options.direct === true) this.#say({ do: 'undelivered', address, envelope, refusal });
@@ -267,7 +273,7 @@ export class SocketSpoke implements Bus, Membership {
     });
   }
 
-  /** Told once for all that was taken in a turn, and before what goes back: both are counted from the head of a lane. */
+  /** Counts a consumed message. Counts are reported once per turn and before `back`, since both count from the head of a lane. */
   #tookOne(address: string, lane: Priority): void {
     const local = this.#locals.get(address);
     if (local === undefined) return;
@@ -292,9 +298,9 @@ export class SocketSpoke implements Bus, Membership {
     });
   }
 
-  /** Only to a hub that listens: a new connection begins by saying what is attached and joined. */
+  /** Sends a control message if connected. Otherwise it is dropped, since a new connection resends all attachments and joins. */
   #say(said: Partial<Link> & Pick<Link, 'do'>): void {
     if (this.#link === null || this.#outgoing.push(link(said, this.#options.now()))) return;
-    this.#link.socket.destroy(); // the queue is full beyond its reserve: the next connection says it all
+    this.#link.socket.destroy(); // even the queue's reserve is full, so reconnect and resend the state
   }
 }

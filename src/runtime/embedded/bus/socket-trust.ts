@@ -1,7 +1,7 @@
 /**
- * What one process believes of others on the socket bus, and what it shows them: opens links, asks the speakers about every
- * message that came over one, gives signatures and certificates their way beside the messages, leaves out what a receiver here
- * does not know. It keeps no queue; who is attached where is the bus's.
+ * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, uses `Speakers`
+ * to check that a peer may send each message in its author's name, and exchanges the signatures and certificates that this needs.
+ * It also drops message properties that a local receiver's contract version does not know.
  */
 import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
 import { type Envelope, FrameDoor, projectMessage, type Receive, type Refusal, Speakers } from '../../../core/protocol/index.ts';
@@ -10,8 +10,8 @@ import { type Line, Outgoing } from './socket-frames.ts';
 import { type LinkOptions, SocketLink } from './socket-link.ts';
 import { type Link, link, LinkContract } from './socket-control.ts';
 
-const LINK_NUMBER = 20; // below the fleets' own; the catalogue leaves it free
-const REFUSED_MAX = 16; // messages on one connection that its host may not say
+const LINK_NUMBER = 20; // wire number of the control contract; unused by the catalogue, and below those of fleets
+const REFUSED_MAX = 16; // rejected messages after which a connection is closed
 
 interface Brought {
   /** The signature of the message that comes next. */
@@ -26,10 +26,10 @@ export class SocketTrust {
   readonly #speakers: Speakers;
   readonly #signed = new Map<string, number>();
   readonly #brought = new WeakMap<SocketLink, Brought>();
-  /** With what it was before something was left out. */
+  /** The message being delivered, as the receiver sees it and as it was before unknown properties were dropped. */
   #delivering: readonly [Envelope, Envelope] | null = null;
 
-  /** `relayed`: what comes was asked about by the hub. */
+  /** `relayed` is true if incoming messages have already been authorized by the hub. */
   constructor(options: SocketBusOptions, relayed: boolean) {
     const { realm, host, ring, contracts, signer } = options.identity;
     contracts.add(LinkContract, LINK_NUMBER);
@@ -70,7 +70,7 @@ export class SocketTrust {
     return new Outgoing({ now, before, onRefused });
   }
 
-  /** As it may be sent; null: it cannot be, and its sender was told. */
+  /** Signs the message if its contract requires it. On failure, calls `onUndelivered` and returns null. */
   sign(envelope: Envelope): Envelope | null {
     const { now, onUndelivered } = this.#options;
     const signed = this.#speakers.sign(envelope, now());
@@ -84,7 +84,7 @@ export class SocketTrust {
     return shown.map((bytes) => ({ do: 'certificate', other: base64(bytes) }));
   }
 
-  /** Whether it was about trust; then it is dealt with. */
+  /** Handles a certificate or signature control message. Returns false for any other kind. */
   heard(said: Link, from: SocketLink): boolean {
     const bytes = said.do === 'certificate' || said.do === 'signed' ? fromBase64(said.other) : null;
     if (said.do === 'certificate') {
@@ -100,7 +100,7 @@ export class SocketTrust {
     return true;
   }
 
-  /** Whether the other end may say this; null: it may. Who says too much that he may not is cut. */
+  /** Returns why the peer may not send this message, or null if it may. Too many rejections close the connection. */
   hear(envelope: Envelope, from: SocketLink): Refusal | null {
     const brought = this.#brought.get(from)!;
     const signature = brought.signature?.id === envelope.id ? brought.signature.bytes : null;
@@ -110,20 +110,20 @@ export class SocketTrust {
     this.#count(refusal, from);
     const { identity, onBreach } = this.#options;
     if (signature !== null) this.#forged(refusal, fromHex(envelope.keyId), from.peer!);
-    // Every bus signs what carries a risk before it sends it: this went around one, and around the gate behind it.
+    // A correct bus signs every gated message, so an unsigned one bypassed the sender's bus and its policy gate.
     else if (refusal.reason === 'bad-signature' && identity.contracts.get(envelope.type)?.risk === 'gated')
       onBreach?.('gate-bypass', from.peer!, refusal.detail);
     return refusal;
   }
 
-  /** While a receiver is called, what it is called with was heard or sent here: it is believed unless its author is revoked. */
+  /** The message currently being delivered was already authorized or was sent locally, so it is checked only for revocation. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     const { now } = this.#options;
     if (this.#delivering?.includes(envelope) === true) return this.#speakers.revoked(envelope, now());
     return this.#speakers.verify(envelope, again, now());
   }
 
-  /** A receiver that is given what its own contracts know. */
+  /** Wraps a receiver so that it sees only the properties that its version of the contract defines. */
   reader(receive: Receive): Receive {
     const { identity, onProjected } = this.#options;
     const give = (envelope: Envelope, pull: boolean, received: Envelope): boolean => {
@@ -145,7 +145,7 @@ export class SocketTrust {
     };
   }
 
-  /** Under a key that counts now; one that was revoked or is not known yet is refused, and no more. */
+  /** Reports a bad signature as a breach, but only if the key is currently valid. A revoked or unknown key is merely rejected. */
   #forged(refusal: Refusal, key: Uint8Array | null, peer: string): void {
     const { identity, now, onBreach } = this.#options;
     if (refusal.reason !== 'bad-signature' || key === null || identity.ring.accepts(key, now()) !== null) return;
@@ -157,7 +157,7 @@ export class SocketTrust {
     brought.refused += 1;
     if (brought.refused !== REFUSED_MAX) return;
     const detail = `${brought.refused} messages were rejected, most recently because ${refusal.detail}`;
-    // In the turn after next: their sender hears of each of them first, and does not send them again on its next connection.
+    // Wait two turns, so that the sender first receives each rejection and does not resend those messages after reconnecting.
     setImmediate(() => setImmediate(() => from.cut({ ...refusal, detail })));
   }
 }
