@@ -1,29 +1,29 @@
 /**
- * Starting a program: what every caller in this runtime states, and what it gets back.
- * `direct` starts it as a child of this process; runs go through the warden instead, which outlives a hung host (warden/).
+ * The interface for running a program (`Exec`), with its options and result. `direct` implements it with a plain child process.
+ * Runs use the process supervisor in `warden/` instead, which can stop programs even if the host hangs.
  */
 import { spawn } from 'node:child_process';
 import type { work } from '../../core/contracts/index.ts';
 
-/** What the program may reach. `none` = as the user; the other two need a back end (warden/sandbox.ts). */
+/** What the program may access. `none` is unrestricted. The other modes need a sandbox backend (see `warden/sandbox.ts`). */
 export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
   readonly writable: readonly string[];
-  /** Absolute paths that must be seen though they lie in /tmp, in /run or below a `hidden` path; all others are seen anyway. */
+  /** Absolute paths that must stay visible although they are in /tmp, /run or a `hidden` path. Other paths are visible anyway. */
   readonly readable?: readonly string[];
   /** Absolute paths that appear as an empty file or directory under `full`. Those that do not exist are ignored. */
   readonly hidden?: readonly string[];
-  /** The program's home: under `full` it may write there where the kernel has layers, and all of it is gone when the program ends. */
+  /** The program's home directory. Under `full` it is writable if the kernel supports overlays, and the writes are discarded. */
   readonly home?: string;
   /** Existing directories that the program can write to under `full`, with every write discarded when it ends. */
   readonly layers?: readonly string[];
   /**
-   * Files and directories inside `writable` that keep their content under `full`, whatever the program does to them. One that does
-   * not exist is not left behind either.
+   * Files and directories inside `writable` that keep their content under `full`, whatever the program does to them. If such a
+   * path did not exist before, it does not exist afterwards.
    */
   readonly preserved?: readonly string[];
-  /** A file below a `preserved` path that only the program sees. It is left out where such a path cannot be written to. */
+  /** A file below a `preserved` path that only the program sees. It is omitted if that path cannot be made writable. */
   readonly privateFile?: { readonly path: string; readonly text: string };
   /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (warden/sandbox.ts). */
   readonly caches?: readonly CacheLayer[];
@@ -36,20 +36,20 @@ export interface Sandbox {
   readonly sockets?: readonly string[];
 }
 
-/** A directory that the program sees merged with `seed` and can write to, without changing either. */
+/** An overlay: the program sees `path` merged with `seed`, and can write to it without changing either. */
 export interface CacheLayer {
   readonly path: string;
   /** Its files take precedence over those of `path`. */
   readonly seed?: string;
-  /** An empty directory of this program alone, outside `writable`. The program's writes are left in its subdirectory `upper`. */
+  /** An empty directory for this program only, outside `writable`. The program's writes end up in its subdirectory `upper`. */
   readonly scratch: string;
 }
 
-/** Who answers for what a program uses while it runs. Everything that names the same one counts together. */
+/** The party that a program's resource usage is charged to. Programs with the same scope and name share one allowance. */
 export interface Account {
   readonly scope: work.Over['scope'];
   readonly who: string;
-  /** Of these the warden watches memory, processes and open files. */
+  /** The limits. The process supervisor enforces those on memory, processes and open files. */
   readonly allowance: work.Allowance;
 }
 
@@ -58,25 +58,28 @@ export interface ExecOptions {
   /** The whole environment; nothing is inherited. */
   readonly env: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** Bytes of stdout and of stderr kept in the result: the first half and the last half when there is more. */
+  /** Bytes of stdout and of stderr to keep. Longer output keeps its beginning and its end, half of the limit each. */
   readonly keepBytes: number;
   /** Bytes of output after which it is killed as `output-limit`. */
   readonly outputBytesMax: number;
   readonly sandbox?: Sandbox;
   readonly signal?: AbortSignal;
-  /** What the warden sends instead of SIGTERM to ask the program to end; SIGKILL follows after the grace period. */
+  /** The signal that the supervisor sends instead of SIGTERM. SIGKILL follows after the grace period. */
   readonly stopSignal?: 'SIGINT';
-  /** The program is expected to refresh a login. A kill waits briefly for that, until a file changes or `turn` is deleted. */
+  /**
+   * Set if the program is expected to refresh a login token. A kill then waits briefly, until one of `files` changes or the lock
+   * file `turn` is deleted.
+   */
   readonly refresh?: { readonly turn: string; readonly files: readonly string[] };
   readonly stdin?: string;
-  /** What `skein status` calls it: the task or check it serves. */
+  /** The name that `skein status` shows for the program, usually its task or check. */
   readonly label?: string;
   readonly accounts?: readonly Account[];
-  /** Of the halt record: a halt of one of them ends it, besides what halts everything of its host. `agent/a17`, `venue/x`. */
+  /** Additional halt scopes, such as `agent/a17` or `venue/x`. A halt of any of them, or of the whole host, kills the program. */
   readonly scopes?: readonly string[];
-  /** Our own git: it leaves nobody behind and opens no `/dev/stderr`, so that neither is provided for. */
+  /** For Skein's own git commands. They leave no child processes and never open `/dev/stderr`, so support for both is skipped. */
   readonly plumbing?: boolean;
-  /** Sees every chunk as it comes, for streams that are read while they run. */
+  /** Receives each chunk of stdout as it arrives. */
   readonly onStdout?: (chunk: Buffer) => void;
   /** The same for stderr. */
   readonly onStderr?: (chunk: Buffer) => void;
@@ -84,7 +87,7 @@ export interface ExecOptions {
 
 export interface ExecResult {
   readonly ended: 'exit' | 'signal' | 'timed-out' | 'output-limit' | 'over-limit' | 'cancelled' | 'not-started';
-  /** For `over-limit`, and for `cancelled` when it gave way to those who share its account. */
+  /** The exceeded limit. Set for `over-limit`, and for `cancelled` if the program was stopped to free a shared allowance. */
   readonly over?: work.Over;
   readonly exitCode: number | null;
   readonly signalName: string | null;
@@ -93,15 +96,15 @@ export interface ExecResult {
   /** True when more was written than `keepBytes`. */
   readonly truncated: boolean;
   readonly durationMs: number;
-  /** For `not-started`: why, in words (`claude: not found on PATH`). */
+  /** For `not-started`, the reason, such as `claude: not found on PATH`. */
   readonly error: string;
-  /** True when the program is not to blame for its end (the warden was killed, a halt): it may be run again. */
+  /** True if the program ended for an external reason (a halt, or the supervisor was killed), so it may be run again. */
   readonly retryable?: boolean;
 }
 
 export type Exec = (argv: readonly string[], options: ExecOptions) => Promise<ExecResult>;
 
-/** Keeps the first and the last half of a stream within a bound. */
+/** Buffers a stream up to a limit. Beyond it, only the beginning and the end are kept. */
 export class Kept {
   readonly #max: number;
   readonly #head: Buffer[] = [];
@@ -129,7 +132,8 @@ export class Kept {
 
   #trim(): void {
     const all = Buffer.concat(this.#tail);
-    const kept = Buffer.from(all.subarray(Math.max(0, all.length - Math.floor(this.#max / 2)))); // a copy: lets go of the rest
+    // Copied, so the rest can be freed.
+    const kept = Buffer.from(all.subarray(Math.max(0, all.length - Math.floor(this.#max / 2))));
     this.#tail = [kept];
     this.#tailBytes = kept.length;
   }
@@ -144,7 +148,7 @@ export class Kept {
   }
 }
 
-/** Starts the program as a direct child in its own process group. Ignores `sandbox`: for git plumbing and tests. */
+/** Runs the program as a direct child in its own process group. Ignores `sandbox`, so use it only for git plumbing and tests. */
 export const direct: Exec = (argv, options) =>
   new Promise((resolve) => {
     const started = performance.now();
@@ -162,7 +166,7 @@ export const direct: Exec = (argv, options) =>
       try {
         if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
       } catch {
-        // the group is already gone
+        // The process group has already exited.
       }
     };
     const timer = setTimeout(() => kill('timed-out'), options.timeoutMs);
@@ -178,7 +182,7 @@ export const direct: Exec = (argv, options) =>
       };
     child.stdout!.on('data', take(stdout, options.onStdout));
     child.stderr!.on('data', take(stderr, options.onStderr));
-    child.stdin?.on('error', () => kill('exit')); // it closed its input early: what it printed still counts
+    child.stdin?.on('error', () => kill('exit')); // it closed stdin early; its output is still returned
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {
       clearTimeout(timer);

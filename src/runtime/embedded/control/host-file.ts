@@ -1,6 +1,7 @@
 /**
- * Where a live host is to be found: a small file that names its control socket and its process, and the client that calls it.
- * The file is written whole or not at all; one that a killed host left behind is recognised by the pid and its start time.
+ * The host file, through which commands find a running host, and the client that calls that host. The file names the host's
+ * control socket and its process, and is written atomically. A file left by a killed host is recognized by its pid and start
+ * time.
  */
 import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,15 +12,17 @@ import { socketHome } from '../places.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { type ControlAnswer, type ControlHandler, type ControlRequest, type ControlServer, serveControl } from './server.ts';
 
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024; // the status of the largest plan with its tasks
+const ANSWER_BYTES_MAX = 16 * 1024 * 1024; // enough for the status of the largest plan with all its tasks
 
 export interface HostEntry {
   readonly socket: string;
   readonly process: ProcessIdentity;
 }
 
-/** Serves the host's control socket and records it in `hostFile`; both are gone after `close`. Rejects where a host lives: of several
- *  that start at once one is let in. */
+/**
+ * Serves the host's control socket and records it in `hostFile`. `close` removes both. Rejects if a host is already running. If
+ * several start at once, only one succeeds.
+ */
 export async function serveHost(
   hostFile: string,
   handler: ControlHandler,
@@ -50,23 +53,23 @@ export async function serveHost(
   };
 }
 
-/** False where the file of a live host is in the way. */
+/** Publishes the draft as the host file. Returns false if the file of a live host already exists. */
 function putFirst(beside: string, hostFile: string): boolean {
   for (;;) {
     try {
-      linkSync(beside, hostFile); // unlike a rename it replaces nothing
+      linkSync(beside, hostFile); // unlike a rename, this fails if the target exists
       return true;
     } catch (error) {
       const hasLinks = (error as NodeJS.ErrnoException).code === 'EEXIST';
       if (!clearDeadHost(hostFile)) return false;
       if (hasLinks) continue;
-      renameSync(beside, hostFile); // some file systems know none, and two at the same instant are rare
+      renameSync(beside, hostFile); // for file systems without hard links; a race here is rare
       return true;
     }
   }
 }
 
-/** Null when there is no such file or it is not one of ours. */
+/** Returns null if the file is missing or is not a valid host file. */
 export function readHostFile(hostFile: string): HostEntry | null {
   try {
     const entry = JSON.parse(readFileSync(hostFile, 'utf8')) as HostEntry;
@@ -78,7 +81,7 @@ export function readHostFile(hostFile: string): HostEntry | null {
   }
 }
 
-/** Removes what a killed host left: its file and its socket. Answers false when the host lives. */
+/** Removes the file and socket left by a killed host. Returns false if the host is still alive. */
 export function clearDeadHost(hostFile: string): boolean {
   const entry = readHostFile(hostFile);
   if (entry !== null && isAlive(entry.process)) return false;
@@ -89,10 +92,13 @@ export function clearDeadHost(hostFile: string): boolean {
 
 export type HostReply =
   | { readonly kind: 'answer'; readonly answer: ControlAnswer }
-  /** `no-host`: nobody runs it; `dead-host`: it was killed; `no-answer`: it lives and hangs, or ended while it was asked. */
+  /**
+   * `no-host` means there is no host file, `dead-host` that the host was killed, and `no-answer` that it hangs or exited
+   * mid-call.
+   */
   | { readonly kind: 'no-host' | 'dead-host' | 'no-answer'; readonly pid: number | null; readonly detail: string };
 
-/** Never rejects; takes at most `timeoutMs`. */
+/** Sends a request to the host named in `hostFile`. Never rejects, and takes at most `timeoutMs`. */
 export async function callHost(hostFile: string, request: ControlRequest, timeoutMs: number): Promise<HostReply> {
   const entry = readHostFile(hostFile);
   if (entry === null) return { kind: 'no-host', pid: null, detail: `no host is running here (${hostFile} does not exist)` };
@@ -106,7 +112,7 @@ export async function callHost(hostFile: string, request: ControlRequest, timeou
     : { kind: 'answer', answer };
 }
 
-/** One request to any control socket: its answer, or why there is none, as the end of a sentence. */
+/** Sends one request to a control socket. Returns the reply, or a string that completes the sentence "The host ...". */
 export function callControl(path: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer | string> {
   return new Promise((resolve) => {
     const socket = connect(path);

@@ -1,4 +1,4 @@
-/** Control sockets: the server that hosts and wardens share, and the way from a run to its live host. */
+/** Control sockets: the server used by hosts and process supervisors, and the client that finds and calls a run's host. */
 export { callControl, callHost, clearDeadHost, type HostEntry, type HostReply, readHostFile, serveHost } from './host-file.ts';
 export {
   type ControlAnswer,

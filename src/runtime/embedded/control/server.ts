@@ -1,6 +1,7 @@
 /**
- * A control socket: newline-delimited JSON over a unix socket that only its user can reach, one answer for each request, in
- * order. It belongs to whoever serves it (the host, the warden); what the verbs mean is the handler's business.
+ * A control socket server, used by hosts and process supervisors. It speaks newline-delimited JSON over a Unix socket that only
+ * its owner can reach, and sends one reply per request, in order. The handler interprets the command in the request's `verb`
+ * field.
  */
 import { chmodSync, existsSync, lstatSync, mkdirSync, statSync, unlinkSync } from 'node:fs';
 import { createServer, connect, type Server, type Socket } from 'node:net';
@@ -8,9 +9,9 @@ import { dirname } from 'node:path';
 import { LineFramer } from '../line-framer.ts';
 
 export const REQUEST_BYTES_MAX: number = 64 * 1024;
-const CLIENTS_MAX = 64; // a person, an editor and a dashboard each poll with one
+const CLIENTS_MAX = 64; // a terminal, an editor and a dashboard each poll over one connection
 const SILENCE_MS_MAX = 60_000;
-const PATH_BYTES_MAX = 103; // macOS; Linux allows 107
+const PATH_BYTES_MAX = 103; // the limit on macOS; Linux allows 107
 
 export interface ControlRequest {
   readonly verb: string;
@@ -29,8 +30,10 @@ export interface ControlServer {
   close(): Promise<void>;
 }
 
-/** Rejects when a living process serves this path; a socket whose owner is dead is replaced. A client that says nothing for
- *  `silenceMsMax` is ended, unless it waits for its answer. */
+/**
+ * Listens on `path`. Rejects if a live process already serves it, and replaces the socket of a dead one. An idle client is
+ * disconnected after the timeout, unless it is waiting for a reply.
+ */
 export async function serveControl(
   path: string,
   handler: ControlHandler,
@@ -62,7 +65,7 @@ export async function serveControl(
   };
 }
 
-/** Creates it for this user alone, and refuses one that another user could have put there. */
+/** Creates a directory that only this user can access. Throws if the path is a symbolic link or belongs to another user. */
 export function privateDirectory(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
   const found = statSync(path);
@@ -78,7 +81,7 @@ async function removeStale(path: string): Promise<void> {
   const before = lstatSync(path);
   if (!before.isSocket()) throw new Error(`${path} is in the way of the control socket: move it away`);
   if (await answers(path)) throw new Error(`a running process already serves ${path}: stop it first`);
-  // Two starters may find the same dead socket: only the one that was looked at is removed.
+  // Two starting processes may find the same dead socket. Compare inodes, so that neither removes the other's new socket.
   if (existsSync(path) && lstatSync(path).ino === before.ino) unlinkSync(path);
 }
 
@@ -89,7 +92,7 @@ function answers(path: string): Promise<boolean> {
       probe.destroy();
       resolve(true);
     });
-    // A full backlog (EAGAIN) is a busy owner, not a dead one.
+    // A full backlog (EAGAIN) means that the server is busy, not dead.
     probe.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'ECONNREFUSED' && error.code !== 'ENOENT'));
   });
 }
@@ -104,21 +107,21 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-/** Requests of one client are answered one after the other; it is not read while one is being answered. */
+/** Handles one client's requests sequentially. Reading is paused while a request is being handled. */
 function serveClient(socket: Socket, handler: ControlHandler, silenceMsMax: number): void {
   const framer = new LineFramer(REQUEST_BYTES_MAX);
   let lines: (string | null)[] = [];
   let busy = false;
   socket.setTimeout(silenceMsMax).on('timeout', () => socket.destroy());
-  socket.on('end', () => socket.end()); // comes after the last answer, because the socket is paused while one is made
-  socket.on('error', () => socket.destroy()); // the client went away: nobody is left to tell
+  socket.on('end', () => socket.end()); // fires after the last reply, because the socket is paused until then
+  socket.on('error', () => socket.destroy()); // the client is gone, so the error cannot be reported
   const work = async (): Promise<void> => {
     for (let line = lines.shift(); line !== undefined && !socket.destroyed; line = lines.shift()) {
       if (line === null) return tooLong(socket);
-      socket.setTimeout(0); // it is we who are silent
+      socket.setTimeout(0); // the client is not idle while it waits for the handler
       const answer = await answerTo(line, handler);
       socket.setTimeout(silenceMsMax);
-      if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket); // a client that does not read is not answered further
+      if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket); // backpressure from a client that does not read
     }
   };
   socket.on('data', (chunk: Buffer) => {
@@ -147,7 +150,7 @@ function drained(socket: Socket): Promise<void> {
 function tooLong(socket: Socket): void {
   const answer: ControlAnswer = { ok: false, detail: `a request must be at most ${REQUEST_BYTES_MAX} bytes` };
   socket.end(`${JSON.stringify(answer)}\n`);
-  socket.removeAllListeners('data').resume(); // what it still sends is dropped, so that it gets to read why
+  socket.removeAllListeners('data').resume(); // discard further input, so that the client can read the error
   setTimeout(() => socket.destroy(), 1000).unref();
 }
 

@@ -1,7 +1,7 @@
 /**
- * AES-256-GCM for what lies on a disk, under the key of its segment. One form only: key 32 bytes, nonce 12, tag 16 at the end.
- * It never draws a nonce: whoever seals twice with one key under one nonce has given the key away. Not for single messages, where
- * building the cipher costs more than the work. Source: NIST SP 800-38D.
+ * AES-256-GCM (NIST SP 800-38D) for data at rest, with a 32-byte key, a 12-byte nonce and a 16-byte tag after the ciphertext. The
+ * caller supplies the nonce and must never reuse one with the same key, which would break the encryption. Not suited to
+ * individual messages, where creating the cipher costs more than encrypting.
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { assert } from '../../../core/kernel/index.ts';
@@ -12,14 +12,17 @@ const TAG_BYTES = 16;
 /** For many short texts, a `KeyObject` saves converting the key each time. */
 type Key = Uint8Array | KeyObject;
 
-/** Ciphertext, then the tag. `associated` is covered and not contained. Throws `InvariantError` for another length of key or nonce. */
+/**
+ * Encrypts `plain` and returns the ciphertext followed by the tag. `associated` is authenticated but not included. Throws
+ * `InvariantError` if the key or nonce has the wrong length.
+ */
 export function sealAtRest(key: Key, nonce: Uint8Array, associated: Uint8Array, plain: Uint8Array): Uint8Array {
   checkForm(key, nonce);
   const cipher = createCipheriv(ALGORITHM, key, nonce, { authTagLength: TAG_BYTES }).setAAD(associated);
   return new Uint8Array(Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]));
 }
 
-/** Null where a bit of key, nonce, associated data, ciphertext or tag is another; nothing of the text is given out before. */
+/** Decrypts the output of `sealAtRest`. Returns null, and no partial plaintext, if authentication fails. */
 export function openAtRest(key: Key, nonce: Uint8Array, associated: Uint8Array, sealed: Uint8Array): Uint8Array | null {
   checkForm(key, nonce);
   if (sealed.length < TAG_BYTES) return null;

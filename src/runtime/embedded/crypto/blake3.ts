@@ -1,26 +1,26 @@
 /**
- * Keyed BLAKE3, the tag of every frame inside a session: `hash-wasm`, and `@noble/hashes` where WebAssembly is forbidden.
- * Owns one hasher for all keys: it reads its key anew from a buffer of ours at each start, which the self-test at opening
- * proves for the package as installed. The last key stays in the hasher's memory until the next one takes its place.
+ * Keyed BLAKE3, the MAC of every frame in a session between hosts. It uses `hash-wasm`, or `@noble/hashes` where WebAssembly is
+ * unavailable. One WebAssembly hasher serves all keys, because it rereads the key from our buffer on every `init`. A self-test
+ * checks that the installed package behaves this way. The last key stays in the hasher's memory until the next one replaces it.
  */
 import { createRequire } from 'node:module';
 import type { createBLAKE3 } from 'hash-wasm';
 import { assert, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 
-/** Keyed with 32 bytes; 32 bytes. */
+/** Takes a 32-byte key and returns a 32-byte tag. */
 export type Mac = (key: Uint8Array, bytes: Uint8Array) => Uint8Array;
 
-// From the test vectors published with BLAKE3: key, then the input (bytes counting up from 0) and its keyed hash.
+// From the published BLAKE3 test vectors: the key, and the expected tag by input length. Input bytes count up from 0.
 const KEY = utf8('whats the Elvish word for friend');
 const KNOWN: readonly (readonly [length: number, tag: string])[] = [
   [0, '92b2b75604ed3c761f9d6f62392c8a9227ad0ea3f09573e783f1498a4ed60d26'],
   [1, '6d7878dfff2f485635d39013278ae14f1454b8c0a3a2d34bc1ab38228a80c95b'],
 ];
 
-/** Compiles the WebAssembly once; null where it cannot run or gives other tags than it should. */
+/** Compiles the WebAssembly implementation. Returns null if it cannot run or fails the self-test. */
 export async function wasmMac(): Promise<Mac | null> {
   try {
-    // Its one algorithm, 22 kB: the package's own entry loads all of them, 280 kB.
+    // Load only BLAKE3 (22 kB). The package's main entry loads every algorithm (280 kB).
     const entry = createRequire(import.meta.url)('hash-wasm/dist/blake3.umd.min.js') as { createBLAKE3: typeof createBLAKE3 };
     const current = new Uint8Array(32);
     const hasher = await entry.createBLAKE3(256, current);
@@ -35,7 +35,7 @@ export async function wasmMac(): Promise<Mac | null> {
   }
 }
 
-/** Loaded only where it is needed: it would cost every start of a program some milliseconds. */
+/** The pure JavaScript fallback. It is imported lazily, because it would add several milliseconds to every startup. */
 export async function plainMac(): Promise<Mac> {
   const { blake3 } = await import('@noble/hashes/blake3.js');
   return (key, bytes) => {
@@ -47,7 +47,7 @@ export async function plainMac(): Promise<Mac> {
 function isRight(mac: Mac): boolean {
   return KNOWN.every(([length, tag]) => {
     const input = Uint8Array.from({ length }, (_, i) => i);
-    const other = hex(mac(fromHex(tag)!, input)); // another key in between: what the next start reads must be the new one
+    const other = hex(mac(fromHex(tag)!, input)); // uses another key first, to prove that the key is reread
     return hex(mac(KEY, input)) === tag && other !== tag;
   });
 }

@@ -1,6 +1,7 @@
 /**
- * Boxes between two and for a group: X25519-XSalsa20-Poly1305 as NaCl has it. `@noble/ciphers` does what node:crypto does not know
- * and libsodium's binding leaves out; it is loaded by the first box, because most programs never make one.
+ * NaCl-compatible authenticated encryption (X25519-XSalsa20-Poly1305), with a key agreed between two parties or shared by a
+ * group. `@noble/ciphers` supplies what node:crypto and the libsodium binding lack. It is loaded on first use, because most
+ * programs never need it.
  */
 import { createRequire } from 'node:module';
 import type { hsalsa, xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
@@ -21,7 +22,7 @@ const salsa = (): Salsa => (loaded ??= createRequire(import.meta.url)('@noble/ci
 
 type Boxes = Pick<Crypto, 'boxKey' | 'seal' | 'unseal'>;
 
-/** `sodium`: null where there is none; both give the same bytes. */
+/** Returns the box functions. `sodium` is null if libsodium is unavailable, which does not change the output. */
 export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
   return {
     boxKey(secretKey, publicKey) {
@@ -48,7 +49,7 @@ export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
       try {
         return salsa().xsalsa20poly1305(key, nonce).decrypt(box);
       } catch {
-        return null; // its one failure with lengths that are right: the tag
+        return null; // with valid lengths, the only possible failure is a wrong tag
       }
     },
   };

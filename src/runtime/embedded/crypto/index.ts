@@ -1,4 +1,4 @@
-/** Primitives of one machine: libsodium and WebAssembly where they run, node:crypto and plain JavaScript where not. */
+/** Selects the cryptographic backends: libsodium and WebAssembly if available, otherwise node:crypto and pure JavaScript. */
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { plainMac, wasmMac } from './blake3.ts';
 import { nativeCrypto } from './native-crypto.ts';
@@ -9,12 +9,12 @@ export { openAtRest, sealAtRest } from './aes-gcm.ts';
 
 export interface OpenedCrypto {
   readonly crypto: Crypto;
-  /** What signs and what authenticates; for `status`, because the slower one costs twice the CPU. */
+  /** The backends in use. `status` reports them, because the fallbacks cost twice the CPU. */
   readonly signatures: 'sodium-native' | 'node:crypto';
   readonly macs: 'hash-wasm' | '@noble/hashes';
 }
 
-/** Done once, when the runtime opens; every primitive is synchronous afterwards. `without` leaves packages out, for their tests. */
+/** Loads the backends, once at startup. All primitives are then synchronous. Tests use `without` to force a fallback. */
 export async function openCrypto(without: readonly ('sodium-native' | 'hash-wasm')[] = []): Promise<OpenedCrypto> {
   const fast = without.includes('hash-wasm') ? null : await wasmMac();
   const sodium = without.includes('sodium-native') ? null : loadSodium();

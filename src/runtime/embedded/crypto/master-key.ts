@@ -1,11 +1,11 @@
-/** A master key in a variable or a file. It wraps the data keys of a fleet. */
+/** A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of a fleet. */
 import { readFileSync } from 'node:fs';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { StreamKey } from './stream-key.ts';
 
 const PURPOSE = Buffer.from('skein data key');
 
-/** `source` is `env:NAME` or `file:PATH`, and each use reads it again. `unwrap` returns null if another key wrapped it. */
+/** `source` is `env:NAME` or `file:PATH`, and is reread on each use. `unwrap` returns null if a different master key was used. */
 export function localMasterKey(source: string): { wrap(key: Uint8Array): string; unwrap(wrapped: string): Uint8Array | null } {
   const key = (): StreamKey => new StreamKey(parseKey(source, readKey(source, source.slice(source.indexOf(':') + 1))));
   return {

@@ -1,7 +1,7 @@
 /**
- * The primitives of `protocol/crypto` on libsodium: 1.6 to 2 times the signatures of node:crypto for the same CPU.
- * It keeps the expanded form of secret keys for as long as somebody holds the key itself; it never draws a key.
- * What libsodium's binding has not (HKDF) or is slower at (SHA-256) is node:crypto's.
+ * Implements the `Crypto` interface on libsodium, which signs 1.6 to 2 times as fast as node:crypto. The expanded form of a
+ * secret key is cached for as long as the key itself is referenced. HKDF, which the binding lacks, and SHA-256, where it is
+ * slower, come from node:crypto.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -11,9 +11,12 @@ import { hkdf } from './hkdf.ts';
 import { sha256 } from './sha256.ts';
 import type { Sodium } from './sodium.ts';
 
-/** `mac`: keyed BLAKE3, of `blake3.ts`. Lengths of keys that the caller holds are asserted; lengths of what came from outside are answers. */
+/**
+ * `mac` is keyed BLAKE3 from `blake3.ts`. A secret key of the wrong length fails an assertion. A public key or signature of the
+ * wrong length is untrusted input, and yields null or false.
+ */
 export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
-  /** libsodium signs with seed and public key in one; computing it anew would double the price of a signature. */
+  /** libsodium signs with a 64-byte key (seed plus public key). Recomputing it would double the cost of a signature. */
   const expanded = new WeakMap<Uint8Array, Uint8Array>();
   const expand = (seed: Uint8Array): Uint8Array => {
     const known = expanded.get(seed);
@@ -30,7 +33,7 @@ export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
     try {
       sodium.crypto_scalarmult(shared, secretKey, publicKey);
     } catch {
-      return null; // its one failure with keys of the right length: a point of low order
+      return null; // with valid lengths, the only possible failure is a low-order point
     }
     return shared;
   };
@@ -64,7 +67,7 @@ export function nativeCrypto(sodium: Sodium, mac: Mac): Crypto {
   };
 }
 
-/** A secret that was wiped in place must not go on signing from the cache. */
+/** Compares in constant time. This keeps a secret that was wiped in place from signing through the cache. */
 function sameSeed(secretKey64: Uint8Array, seed: Uint8Array): boolean {
   let difference = 0;
   for (let i = 0; i < 32; i++) difference |= secretKey64[i]! ^ seed[i]!;

@@ -1,7 +1,7 @@
 /**
- * The primitives of `protocol/crypto` on node:crypto alone, for machines without a binary of libsodium. Gives and accepts
- * exactly the same bytes: what OpenSSL lets through in some versions and libsodium refuses (keys and commitments of low order,
- * coordinates that are not reduced) is refused here before OpenSSL is asked.
+ * Implements the `Crypto` interface on node:crypto, for machines without a libsodium binary. It produces and accepts exactly the
+ * same bytes as libsodium. Some OpenSSL versions accept inputs that libsodium rejects (low-order keys and commitments, unreduced
+ * coordinates), so these are rejected here first.
  */
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject, sign, verify } from 'node:crypto';
 import { assert, concat, equalBytes, fromHex } from '../../../core/kernel/index.ts';
@@ -11,12 +11,12 @@ import { boxes } from './boxes.ts';
 import { hkdf } from './hkdf.ts';
 import { sha256 } from './sha256.ts';
 
-// RFC 8410: what stands before the 32 bytes of a key in its DER form.
+// The DER prefix before the 32 bytes of a raw key (RFC 8410).
 const PRIVATE = { ed25519: '302e020100300506032b657004220420', x25519: '302e020100300506032b656e04220420' };
 const PUBLIC = { ed25519: '302a300506032b6570032100', x25519: '302a300506032b656e032100' };
 type Curve = keyof typeof PRIVATE;
 
-/** `mac`: keyed BLAKE3, of `blake3.ts`. */
+/** `mac` is keyed BLAKE3 from `blake3.ts`. */
 export function nodeCrypto(mac: Mac): Crypto {
   const keys = { ed25519: new KeyObjects('ed25519'), x25519: new KeyObjects('x25519') };
   const pair = (curve: Curve, seed: Uint8Array): KeyPair => {
@@ -31,7 +31,7 @@ export function nodeCrypto(mac: Mac): Crypto {
     try {
       return new Uint8Array(diffieHellman({ privateKey: own, publicKey: keys.x25519.public(publicKey) }));
     } catch {
-      return null; // OpenSSL refuses an all-zero product; nothing else can fail with keys of the right length
+      return null; // OpenSSL rejects an all-zero result, the only failure with valid lengths
     }
   };
   return {
@@ -46,7 +46,7 @@ export function nodeCrypto(mac: Mac): Crypto {
       try {
         return verify(null, bytes, keys.ed25519.public(publicKey), signature);
       } catch {
-        return false; // no point of the curve
+        return false; // not a point on the curve
       }
     },
     agreementKeyPair: (seed) => pair('x25519', seed),
@@ -55,7 +55,7 @@ export function nodeCrypto(mac: Mac): Crypto {
   };
 }
 
-/** Reading a key costs half a signature: what was read is kept while its bytes are held by somebody and unchanged. */
+/** Caches parsed keys while their bytes are referenced and unchanged, because parsing costs half as much as signing. */
 class KeyObjects {
   readonly #curve: Curve;
   readonly #privates: WeakMap<Uint8Array, { readonly bytes: Uint8Array; readonly key: KeyObject }> = new WeakMap();
@@ -96,10 +96,10 @@ const LOW_ORDER = [
   'c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a',
 ].map((text) => fromHex(text)!);
 
-/** The coordinate is below 2^255 - 19, and the point is none of the eight of low order. Source: RFC 8032, 5.1.3; libsodium. */
+/** Whether the coordinate is below 2^255 - 19 and the point is not of low order, as in RFC 8032, 5.1.3, and libsodium. */
 function isStrictPoint(bytes: Uint8Array): boolean {
-  const y = new Uint8Array(bytes); // the slice of a Buffer is no copy
-  y[31]! &= 0x7f; // the sign of x
+  const y = new Uint8Array(bytes); // `slice` would not copy a Buffer
+  y[31]! &= 0x7f; // clear the sign bit of x
   if (y[31] === 0x7f && y[0]! >= 0xed && y.subarray(1, 31).every((byte) => byte === 0xff)) return false;
   return !LOW_ORDER.some((low) => equalBytes(low, y));
 }

@@ -1,4 +1,4 @@
-/** SHA-256 of consecutive pieces of one buffer, as the store lays out a row of the ledger. The digests share one allocation. */
+/** SHA-256 of consecutive pieces of one buffer, such as the entries in a ledger row. All digests share one allocation. */
 import { hash } from 'node:crypto';
 import { digestInto } from './sha256.ts';
 

@@ -1,6 +1,6 @@
 /**
- * libsodium through `sodium-native`, an optional package: this file owns how it is found and the part of it that is used.
- * The package brings no types, so they are stated here. A machine without a binary for it gets null, never an error.
+ * Loads libsodium through the optional package `sodium-native`, and declares the functions that Skein uses, since the package has
+ * no types. `loadSodium` returns null if it is unavailable.
  */
 import { createRequire } from 'node:module';
 
@@ -9,7 +9,7 @@ export interface Sodium {
   crypto_sign_detached(signature: Uint8Array, bytes: Uint8Array, secretKey64: Uint8Array): void;
   crypto_sign_verify_detached(signature: Uint8Array, bytes: Uint8Array, publicKey: Uint8Array): boolean;
   crypto_scalarmult_base(publicKey: Uint8Array, secretKey: Uint8Array): void;
-  /** Throws where the product is the neutral element. */
+  /** Throws if the result is the identity element. */
   crypto_scalarmult(shared: Uint8Array, secretKey: Uint8Array, publicKey: Uint8Array): void;
   crypto_secretbox_easy(box: Uint8Array, plain: Uint8Array, nonce: Uint8Array, key: Uint8Array): void;
   crypto_secretbox_open_easy(plain: Uint8Array, box: Uint8Array, nonce: Uint8Array, key: Uint8Array): boolean;

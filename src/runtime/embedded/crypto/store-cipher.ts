@@ -1,10 +1,13 @@
-/** Encryption of what a store writes, below its port. The ledger hashes the ciphertext, so it is verified without a key. */
+/**
+ * Encrypts the values that a store writes, transparently to its callers. The ledger hashes the ciphertext, so it can be verified
+ * without a key.
+ */
 import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 
 export interface StoreCipher {
   /** Takes JSON text and returns JSON text, in which the whole value or some fields have become strings of ciphertext. */
   encrypt(json: string): string;
-  /** The exact text that `encrypt` was given. Text without ciphertext is returned as it is. Throws if it cannot be decrypted. */
+  /** Returns the exact text that `encrypt` was given. Unencrypted text passes through. Throws if decryption fails. */
   decrypt(json: string): string;
   encryptBytes(plain: Uint8Array): Buffer;
   decryptBytes(sealed: Uint8Array): Promise<Buffer>;
@@ -12,7 +15,10 @@ export interface StoreCipher {
   refresh(): Promise<void>;
 }
 
-/** Verifiers read membership and erasure entries, which hold no payload. */
+/**
+ * Encrypts a commit's records and ledger entries, except membership and erasure entries. Verifiers must read those, and they
+ * contain no payload.
+ */
 export function encryptCommit(cipher: StoreCipher | null | undefined, commit: Commit): Commit {
   if (cipher == null) return commit;
   return {

@@ -1,8 +1,8 @@
 /**
- * AES-256-GCM under a key that many processes share. Each process derives a subkey from a random salt and counts its nonces, so the
- * limit on random nonces (NIST SP 800-38D, 8.3) does not apply.
+ * AES-256-GCM under a key that many processes share. Each process derives a subkey from a random salt and uses a counter as the
+ * nonce, so the limit on random nonces (NIST SP 800-38D, 8.3) does not apply.
  *
- *   sealed   16 B salt, 6 B counter, ciphertext, 16 B tag
+ *   output of `seal`: 16 B salt, 6 B counter, ciphertext, 16 B tag
  */
 import { createHmac, createSecretKey, type KeyObject, randomBytes } from 'node:crypto';
 import { openAtRest, sealAtRest } from './aes-gcm.ts';
@@ -14,9 +14,9 @@ const SUBKEYS_MAX = 1024;
 
 export interface OpenedItem {
   readonly plain: Buffer;
-  /** Identifies the `StreamKey` that sealed it. */
+  /** Identifies the `StreamKey` instance that encrypted the item (its salt in hex). */
   readonly stream: string;
-  /** Its position among all that this stream has sealed. */
+  /** The item's position among all that this instance has encrypted. */
   readonly counter: number;
 }
 
@@ -38,7 +38,7 @@ export class StreamKey {
     return Buffer.concat([this.#salt, counter, sealAtRest(this.#own, nonceOf(counter), associated, plain)]);
   }
 
-  /** Null if it was changed, or sealed under another key or with other associated data. */
+  /** Decrypts an item. Returns null if it was modified, or encrypted with another key or other associated data. */
   open(sealed: Buffer, associated: Uint8Array): OpenedItem | null {
     if (sealed.length < HEADER_BYTES) return null;
     const stream = sealed.toString('hex', 0, SALT_BYTES);
@@ -56,7 +56,7 @@ export class StreamKey {
   }
 }
 
-/** A view of the same memory. */
+/** Wraps the bytes in a Buffer without copying them. */
 export function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length);
 }

@@ -1,25 +1,26 @@
 /**
- * The halt leases of the cluster nodes in this process. They are not written to the halt record: other programs that use the same
- * state directory obey the cluster's halts, but do not stop when the node does.
+ * In-memory permission leases of the cluster nodes in this process. A node may start effects only while its lease shows that it
+ * has recently read the cluster's halts. The leases are not written to the halt record (the shared file of halt orders), so other
+ * programs that use the same state directory obey the cluster's halts but do not stop when the node does.
  */
 import type { MonotonicMillis } from '../../../core/kernel/index.ts';
 
 export interface ClusterLease {
-  /** By `performance.now()`. Its holder moves it on. */
+  /** The expiry time, by `performance.now()`. The holder extends it. */
   until: MonotonicMillis;
   release(): void;
 }
 
 const held = new Map<ClusterLease, string>();
 
-/** From now on, hosts of this process that use the halt record at `path` need the lease. It starts expired. */
+/** Creates a lease, initially expired. Until it is released, hosts in this process that use the halt record at `path` need it. */
 export function holdClusterLease(path: string): ClusterLease {
   const lease: ClusterLease = { until: -Infinity, release: () => void held.delete(lease) };
   held.set(lease, path);
   return lease;
 }
 
-/** `Infinity` if no node of this process uses the record. */
+/** Returns the milliseconds left on the longest lease for the record, or `Infinity` if no node of this process uses it. */
 export function clusterLeaseLeft(path: string): number {
   const ends = [...held].flatMap(([{ until }, of]) => (of === path ? [until] : []));
   return ends.length === 0 ? Infinity : Math.max(...ends) - performance.now();

@@ -1,4 +1,4 @@
-/** Halts on one machine: the record, the operator's key, the port over it, and the eye of whoever has programs. */
+/** Halts on one machine: the shared record of halt orders, the operator's key, a host's halt port, and the halt watcher. */
 export {
   type Answers,
   type Appended,

@@ -1,14 +1,17 @@
 /**
- * Permission leases from the machine that holds the halt record to one that follows it, over any stream: a pipe, `ssh`. The holder
- * says twice a second, and at once when somebody halts, up to which epoch it has just read its record, with the orders that the
- * other side does not have, as they were signed. A follower whose clock is good counts from the time in that word; any other asks,
- * and counts from its question. What it has is in its own halt record, where hosts and wardens look before each effect.
+ * Lets one machine (the follower) obey the halt record of another (the holder), over any stream, such as a pipe or `ssh`. The
+ * follower may start effects only while it has a permission lease from the holder.
  *
- *   holder   first: who may sign · again and again: { word, orders, signature }
- *   follower first: { session, after, who } · again and again, if its clock is not good enough: { question }
- *            after a halt: { epoch, stopped, left }, so that whoever halts there waits for it and has its names
+ * Twice a second, and immediately after a halt, the holder sends a grant (the `word` field): when it read its record, and the
+ * latest epoch (order number) in it. Signed orders that the follower lacks are attached. A follower with a synchronized clock
+ * counts its lease from the grant's time. Any other follower requests each lease (`question`) and counts from its request. The
+ * follower stores orders and leases in its own halt record, which its hosts and supervisors check before each effect.
  *
- * One JSON document a line. The words are signed for this session, so that none can be made or told twice on the way.
+ *   holder     first { protocol, authority }, then repeatedly { word, orders, publicKey, signature }
+ *   follower   first { session, after, who }, then { question } if its clock is not synchronized,
+ *              and { epoch, stopped, left } to acknowledge each halt
+ *
+ * Each line is one JSON document. Grants are signed together with the session id, so they cannot be forged or replayed.
  */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
@@ -27,11 +30,11 @@ import type { Operator } from './operator.ts';
 import { type HaltAck, type HaltRegister, machineNow, primitives } from './register.ts';
 
 const PROTOCOL = 'skein-lease/1';
-const LOOK_MS = 25; // a halt is on its way so soon
-const ASK_MS = 50; // how often a follower looks whether a question is due
-const PATIENCE_MS = 10_000; // a connection on which nothing comes for so long is given up
+const LOOK_MS = 25; // the longest delay before a new halt is sent
+const ASK_MS = 50; // how often a follower checks whether a lease request is due
+const PATIENCE_MS = 10_000; // a connection that is silent for this long is closed
 
-/** How a halt ended here. */
+/** The result of a halt on the follower: what has stopped and what is still running. */
 export type Halted = Pick<HaltAck, 'stopped' | 'left' | 'scopes'>;
 
 type Asked =
@@ -46,7 +49,7 @@ interface Said {
   readonly signature: string;
 }
 
-/** Until the stream ends. Rejects with `HaltRecordError`: who cannot read the record permits nothing. */
+/** Serves leases until the stream ends. Rejects with `HaltRecordError` if the record is unreadable, so leases stop. */
 export function holdLeases({ readable, writable }: TwoWay, register: HaltRegister, operator: Operator): Promise<void> {
   const { publicKey, key } = operator;
   const lines = createInterface({ input: readable });
@@ -56,7 +59,7 @@ export function holdLeases({ readable, writable }: TwoWay, register: HaltRegiste
     const { epoch } = register.read();
     const word = { readAt, epoch, session, question };
     const signature = hex(key.sign('halt-lease', utf8(canonicalJson(word))));
-    const orders = register.signed(sent).filter(({ order }) => order.epoch <= epoch); // one that came this moment goes with the next word
+    const orders = register.signed(sent).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
     writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies Said)}\n`);
     [sent, saidAt] = [epoch, performance.now()];
   };
@@ -95,17 +98,20 @@ export function holdLeases({ readable, writable }: TwoWay, register: HaltRegiste
 export interface FollowOptions {
   readonly register: HaltRegister;
   readonly operator: Operator;
-  /** How wrong the clocks of the two machines may be against each other; above 250 ms, or not known, every lease is asked for. */
+  /** The maximum clock skew between the two machines. If it is above 250 ms or unknown, every lease is requested explicitly. */
   readonly clockBound: Millis;
-  /** By this name it acknowledges there. */
+  /** The name under which the follower acknowledges halts in the holder's record. */
   readonly who: string;
-  /** Of a halt by its epoch here; null = not everybody has answered yet. */
+  /** Returns the result of a halt, given its local epoch, or null while local acknowledgements are outstanding. */
   readonly halted: (epoch: number) => Halted | null;
-  /** A lease came. */
+  /** Called whenever a lease arrives. */
   readonly onLease: () => void;
 }
 
-/** Until the stream ends; rejects with why what came over it cannot be believed. From the first time on, the record follows. */
+/**
+ * Follows the holder until the stream ends, and rejects if a message cannot be verified. After the first connection, the local
+ * record keeps following the holder's and needs its leases.
+ */
 export async function followLeases({ readable, writable }: TwoWay, options: FollowOptions): Promise<void> {
   const { register, operator, clockBound, who, halted, onLease } = options;
   const session = randomBytes(16).toString('hex');
@@ -123,13 +129,13 @@ export async function followLeases({ readable, writable }: TwoWay, options: Foll
         return answer === null;
       });
     } catch {
-      readable.destroy(); // its own record cannot be read: the next connection says why
+      readable.destroy(); // the local record is unreadable; the next connection reports why
     }
   };
-  writable.on('error', () => {}); // the end of the other direction follows
+  writable.on('error', () => {}); // the readable side closes next
   const silence = setTimeout(() => readable.destroy(), PATIENCE_MS);
   const lines = createInterface({ input: readable });
-  readable.on('close', () => lines.close()); // destroyed, it never says that it ended
+  readable.on('close', () => lines.close()); // a destroyed stream never emits `end`
   let asking: NodeJS.Timeout | undefined;
   try {
     for await (const line of lines) {
@@ -141,7 +147,7 @@ export async function followLeases({ readable, writable }: TwoWay, options: Foll
         owed = register
           .read()
           .followed!.inForce(null)
-          .map(({ order }) => order.epoch); // the last connection may have lost the answer
+          .map(({ order }) => order.epoch); // the previous connection may have lost these acknowledgements
         asking ??= setInterval(ask, ASK_MS);
         continue;
       }
@@ -168,7 +174,7 @@ function parse(line: string, expected: string): unknown {
   }
 }
 
-/** Follows from now on if it did not; answers the last epoch that is known here. */
+/** Makes the local record follow the holder's, unless it already does. Returns the holder's last epoch that is known locally. */
 function begin(authority: HaltAuthority, register: HaltRegister, operator: Operator): number {
   const { followed } = register.read();
   if (followed !== null) return followed.epoch;
@@ -178,6 +184,7 @@ function begin(authority: HaltAuthority, register: HaltRegister, operator: Opera
   return 0;
 }
 
+/** Stores the relayed orders and verifies the grant. Throws if either is invalid. */
 function take({ word, orders, publicKey, signature }: Said, session: string, register: HaltRegister, operator: Operator): void {
   for (const relayed of orders) {
     if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
@@ -194,7 +201,7 @@ function take({ word, orders, publicKey, signature }: Said, session: string, reg
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');
 }
 
-/** Starts to follow a record, or takes its next order. Throws if that is refused. */
+/** Appends an order that starts following another record, or relays that record's next order. Throws if it is rejected. */
 export function appendFollowed(
   register: HaltRegister,
   operator: Operator,

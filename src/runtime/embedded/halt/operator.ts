@@ -1,6 +1,6 @@
 /**
- * An operator: a key in a file for its owner alone, drawn when it is first needed, or a person's own in PEM. By default a repository
- * has one, which halts and resumes by itself, m = n = 1. Never shows its secret.
+ * The operator's signing key, used for halt orders and membership. It is either a seed file readable only by its owner, generated
+ * on first use, or a personal key in PEM. By default a repository has one operator, whose signature alone can halt and resume.
  */
 import { randomBytes } from 'node:crypto';
 import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../core/protocol/index.ts';
@@ -14,13 +14,13 @@ import { type AskPassphrase, isPem, openPersonalKey } from '../personal-key.ts';
 export interface Operator {
   readonly name: string;
   readonly publicKey: string;
-  /** The authority of a repository that has only this one. */
+  /** The halt authority (list of signers) in which this operator is the only signer. */
   readonly alone: HaltAuthority;
-  /** In the role that this key has there; of several in one that nobody has confirmed with yet. */
+  /** Signs an order in the role that this key has in the log. Of several roles, it prefers one that has not confirmed yet. */
   readonly sign: (order: HaltOrder, log: HaltLog) => readonly HaltSignature[];
-  /** Lets members into the realms of this repository. */
+  /** The signer that admits members to this repository's realms. */
   readonly key: Signer;
-  /** 32 bytes that only holders of this key have: seals what hosts leave where others could read it. */
+  /** A 32-byte secret derived from the key. It encrypts data that hosts store where others could read it. */
   readonly secret: Uint8Array;
 }
 
@@ -28,7 +28,7 @@ const primitives = nodeCrypto(() => {
   throw new Error('an operator has no session codes');
 });
 
-/** Throws `KeysError`. */
+/** Opens the operator's key file, creating a seed if there is none. Throws `KeysError`. */
 export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
   return operatorOf(
     isPem(keyFile)
@@ -37,7 +37,7 @@ export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
   );
 }
 
-/** A key for one command, on a machine that has no state directory. */
+/** Creates a throwaway operator for one command, on a machine that has no state directory. */
 export function temporaryOperator(): Operator {
   return operatorOf(Uint8Array.from(randomBytes(32)));
 }

@@ -1,17 +1,20 @@
-/** One poll of a halt record for everybody in this thread who follows it. Each of them reads the record only when there is news. */
+/**
+ * Polls a halt record (the shared file of halt orders) once for all subscribers in this thread, so that each needs to read it
+ * only after a change.
+ */
 import { joinInterval } from '../shared-interval.ts';
 import { HaltRecordError, type HaltRegister } from './register.ts';
 
-export const HALT_POLL_MS = 25; // a look without news reads one counter: 10 us
+export const HALT_POLL_MS = 25; // polling an unchanged record reads one counter, in about 10 us
 
 export interface HaltFollower {
-  /** Its connection, if it has one. The poll reads through that of the oldest follower. */
+  /** The subscriber's connection to the record, if any. The poll uses that of the oldest subscriber. */
   register(): HaltRegister | null;
-  /** `hasNews` is false only if the record was readable and unchanged just now. `at` is by `performance.now()`. */
+  /** `hasNews` is false only if the record was readable and unchanged. `at` is the time of the poll, by `performance.now()`. */
   polled(hasNews: boolean, at: number): void;
 }
 
-/** Polls every `HALT_POLL_MS`. Does not keep the process alive. Returns the function that ends it. */
+/** Polls every `HALT_POLL_MS`, without keeping the process alive. Returns a function that unsubscribes. */
 export function pollHaltRecord(path: string, follower: HaltFollower): () => void {
   return joinInterval(`halt record ${path}`, HALT_POLL_MS, follower, (followers) => {
     let seen: number | null = null;
@@ -25,7 +28,10 @@ export function pollHaltRecord(path: string, follower: HaltFollower): () => void
   });
 }
 
-/** Null where each follower has to judge for itself: the record is unreadable or replaced, or depends on another machine's leases. */
+/**
+ * Returns the number of the latest order, or null if each subscriber must check for itself: the record is unreadable, was
+ * replaced, or depends on another machine's leases.
+ */
 function epochOf(register: HaltRegister | null): number | null {
   try {
     const log = register?.read();

@@ -1,34 +1,36 @@
 /**
- * The halt port of one host over the record of its repository. Its own look at the record is question and answer at once, and so its
- * permission lease: looked right before each effect, and ten times a second so that what is in flight is ended too. Who cannot read
- * the record may go on for the life of the last lease and no longer. No second process issues leases here, so none can be late
- * ([decision 036]); where the record follows another machine's, a look is worth what was last heard from there ([decision 037]).
+ * Implements a host's `Halt` port on the halt record, the shared file of halt orders. Each successful read of the record renews
+ * the host's permission lease, without which it starts no effect. The record is read before each effect, and ten times a second
+ * so that running work is stopped too. If reads fail, the host continues only until its last lease expires.
+ *
+ * No separate process issues leases, so none can arrive late (decision 036). If the record follows another machine's, a read is
+ * only as fresh as the last lease from that machine (decision 037).
  */
 import type { Clock, Halt, HaltRecord } from '../../../core/ports/index.ts';
 import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core/protocol/index.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 
-const LOOK_COUNTS_MS = 1; // a turn of 64 messages looks once; a halt is that much later for it
+const LOOK_COUNTS_MS = 1; // a read is reused this long, so a turn of 64 messages reads once
 const LOOK_MS = 100;
 
 export interface HaltPortOptions {
   readonly register: HaltRegister;
   readonly clock: Pick<Clock, 'monotonic'>;
-  /** Orders of a host are signed outside; appending through the port is for tests of the port. */
+  /** Signs and appends an order. Only tests of the port set it; in production, orders are signed outside the host. */
   readonly append?: (record: HaltRecord) => HaltOrder;
 }
 
-/** Looks until `register` is closed. */
+/** Creates the port. It polls until `register` is closed. */
 export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   const listeners: ((record: HaltRecord) => void)[] = [];
   let told = 0;
   const keeper = new LeaseKeeper();
   let lookedAt = -Infinity;
-  /** What the last look found; null if it failed, or if the record has changed since. */
+  /** The result of the last read. Null if it failed, or if the record has changed since. */
   let current: HaltLog | null = null;
 
-  /** Tells of what is new. */
+  /** Reads the record, renews the lease and notifies the listeners of new orders. */
   const look = (): void => {
     const now = clock.monotonic();
     if (now - lookedAt < LOOK_COUNTS_MS) return;
@@ -46,7 +48,7 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
     try {
       look();
     } catch {
-      // the lease before goes on until it is over: longer is not permitted to who cannot see the record
+      // The previous lease stays valid until it expires, and is not renewed.
     }
   };
   let polledAt = -Infinity;
@@ -95,7 +97,7 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   };
 }
 
-/** A half confirmed resume and a stage end nothing; they are told for their epoch. */
+/** Converts an order to the port's form. A partly confirmed or staged resume ends no halt, and only advances the epoch. */
 function recordOf({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
   const halt = kind === 'halt' ? epoch : names;
   const clusterEpoch = halt === null ? null : log.clusterEpochOf(halt);

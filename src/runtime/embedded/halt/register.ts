@@ -1,8 +1,10 @@
 /**
- * The halt record of one repository: a small SQLite file that hosts, wardens and commands share, with its signed orders and who
- * acknowledged them. An order gets its epoch under the file's lock and is synced before anybody is told; rows are never changed
- * or removed. A row that cannot be believed counts as a halt of everything: who can write here can stop, never start.
- * SQLite because Node cannot lock a file, and because its journal survives a writer that is killed.
+ * The halt record of a repository: a small SQLite file with the signed halt and resume orders and their acknowledgements, shared
+ * by hosts, process supervisors and commands. Each order gets its epoch (sequence number) under the file's lock and is synced
+ * before it is reported. Orders are append-only. A row that fails verification counts as a global halt, so write access to the
+ * file can stop work but never start it.
+ *
+ * SQLite is used because Node has no file locking, and because its journal survives a killed writer.
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -22,9 +24,9 @@ import { isHaltPending } from './pending.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
 const FORMAT = 1;
-const LOCK_WAIT_MS = 5000; // the longest that another writer may sync, and a good deal more
-const ROW_CHARS_MAX = 64 * 1024; // sixteen signatures, a scope, two texts
-const ACK_CHARS_MAX = 4 * 1024 * 1024; // 30,000 agents by name
+const LOCK_WAIT_MS = 5000; // far longer than another writer takes to sync
+const ROW_CHARS_MAX = 64 * 1024; // fits sixteen signatures, a scope and two text fields
+const ACK_CHARS_MAX = 4 * 1024 * 1024; // fits the names of 30,000 agents
 
 const TABLES = `
 CREATE TABLE authority (one INTEGER PRIMARY KEY CHECK (one = 1), value TEXT NOT NULL) STRICT;
@@ -42,55 +44,59 @@ ${['authority', 'halt_order', 'acknowledged']
 PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${FORMAT};
 `;
-/** Who is there to answer now, how long the holder of a record that is followed permits to go on, and what was judged: no history.
- *  Made in older records when they are opened. */
+/**
+ * Mutable tables, which are added to older records on opening. `present` lists the processes that must acknowledge a halt,
+ * `permitted` has the lease from a followed machine, and `judged` has the last order that the alert rules have evaluated.
+ */
 const PRESENT = `
 CREATE TABLE IF NOT EXISTS present (who TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS permitted (one INTEGER PRIMARY KEY CHECK (one = 1), until REAL NOT NULL, at INTEGER NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS judged (one INTEGER PRIMARY KEY CHECK (one = 1), epoch INTEGER NOT NULL) STRICT;
 `;
-const REBOOT_MS = 60_000; // the monotonic clock of a machine begins anew with it: what is older by the calendar is of another life
+const REBOOT_MS = 60_000; // a lease older than this by the wall clock may predate a reboot, which resets the monotonic clock
 
-/** For which levels whoever halts waits for somebody. stop: HALTED and KILLED; ease: FROZEN and REDUCING. */
+/**
+ * The halt levels for which a halt command waits for a participant. `stop` is HALTED and KILLED, `ease` is FROZEN and REDUCING.
+ */
 export type Answers = 'stop' | 'ease' | 'all';
 
-/** Somebody with programs or agents, who acknowledges halts while its process lives. */
+/** A participant: a process with programs or agents, which acknowledges halts for as long as it is alive. */
 export interface Present {
   readonly who: string;
   readonly scopes: readonly string[];
-  /** The scopes that only some of its work is in, such as `agent/triage`. */
+  /** Scopes that cover only part of its work, such as `agent/triage`. */
   readonly activityScopes?: readonly string[];
   readonly answers: Answers;
   readonly process: ProcessIdentity;
-  /** Where its process groups are recorded; null = it has none. */
+  /** Path of the file that lists its process groups, or null if it has none. */
   readonly record: string | null;
 }
 
-/** Whether a halt may cover what somebody in these scopes does. What is of a venue or an agent may run anywhere. */
+/** Whether a halt of the scope `halted` may affect a participant in `scopes`. A venue's or an agent's work may run anywhere. */
 export function concerns(scopes: readonly string[], halted: string): boolean {
   return !/^(?:run|host|mesh)(?:\/|$)/.test(halted) || scopes.includes(halted);
 }
 
-/** What one host or warden says about a halt it saw. */
+/** A host's or supervisor's acknowledgement of a halt. */
 export interface HaltAck {
   readonly epoch: number;
-  /** `warden run/12`, `host run/12`. */
+  /** The participant's name, such as `warden run/12` (a supervisor) or `host run/12`. */
   readonly who: string;
   readonly at: number;
   /** Agents and programs that have stopped, by name. */
   readonly stopped: readonly string[];
-  /** Those that have not. */
+  /** Those that are still running. */
   readonly left: readonly string[];
-  /** The hosts that it works with over the network, as `host/<realm>/<id>`. They may not share this record. */
+  /** The hosts that it works with over the network, as `host/<realm>/<id>`. They might not share this record. */
   readonly peers?: readonly string[];
-  /** Of a machine that follows this record and has applied the halt: the scopes of what runs there. */
+  /** Set by a machine that follows this record and has applied the halt: the scopes of the work that runs there. */
   readonly scopes?: readonly string[];
   readonly detail: string;
 }
 
 export type Appended = { readonly ok: true; readonly order: HaltOrder } | { readonly ok: false; readonly refusal: Refusal };
 
-/** Fails when the record cannot be opened, read or written; then nothing is permitted. */
+/** The record cannot be opened, read or written. No effect may start while that lasts. */
 export class HaltRecordError extends SkeinError {
   override readonly name = 'HaltRecordError';
 
@@ -104,16 +110,19 @@ export class HaltRecordError extends SkeinError {
   }
 }
 
-// Orders carry signatures and hashes, no session codes: what a warden needs is in Node itself, without native code to load.
+// Crypto for halt orders, which need signatures and hashes but no MACs. It uses only Node, so a supervisor loads no native code.
 export const primitives: Crypto = nodeCrypto(() => {
   throw new Error('the halt record has no session codes');
 });
 
 export interface HaltRegisterOptions {
   readonly path: string;
-  /** Written into a new file; an older file keeps its own. Without it a new file has nobody who may sign, until it is opened with one. */
+  /**
+   * The signers to write into a new file. An existing file keeps its own. A file without signers accepts no order until it is
+   * opened with this option.
+   */
   readonly authority?: HaltAuthority;
-  /** For who may change nothing: the file is there already, and stays as it is. */
+  /** Opens an existing file without modifying it. */
   readonly readOnly?: boolean;
 }
 
@@ -125,7 +134,7 @@ export class HaltRegister {
   readonly #after: StatementSync;
   #log: HaltLog | null = null;
   #seen = -1;
-  /** What was read of the file itself; the log may be ahead of it by an order of its own for a row it does not believe. */
+  /** The epoch of the last row read. The log may be ahead, because it inserts a halt of its own for an untrusted row. */
   #row = 0;
   #permitted = { until: 0, at: 0 };
 
@@ -156,19 +165,21 @@ export class HaltRegister {
     return this.#database.isOpen;
   }
 
-  /** False after `git clean -fdx`, for example: this one can be read on, and whoever halts writes into another. */
+  /**
+   * False if the file was removed or replaced, for example by `git clean -fdx`. New halts then go to a file this one cannot see.
+   */
   get isInPlace(): boolean {
     return statSync(this.#path, { throwIfNoEntry: false })?.ino === this.#inode;
   }
 
-  /** The record as it is now: one read of a counter when nobody wrote. Throws `HaltRecordError`. */
+  /** Returns the current log of orders. If nothing has changed, this reads one counter. Throws `HaltRecordError`. */
   read(): HaltLog {
     try {
       if (!this.isInPlace) throw new Error('it was removed or replaced while this was running');
       if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
       const version = Number(this.#version.get()!['data_version']);
       if (version !== this.#seen || this.#log === null) {
-        checkFileFormat(this.#database, 'it', FORMAT); // a later version may have migrated it meanwhile
+        checkFileFormat(this.#database, 'it', FORMAT); // a newer Skein may have migrated it since
         this.#take();
         const row = this.#database.prepare('SELECT until, at FROM permitted').get();
         this.#permitted = { until: Number(row?.['until'] ?? 0), at: Number(row?.['at'] ?? 0) };
@@ -180,23 +191,25 @@ export class HaltRegister {
     }
   }
 
-  /** How long ago the record was read where it is held: 0 here, unless it follows another machine's; a lease's life when nobody there
-   *  was heard for so long. As of the last `read`. */
+  /**
+   * The age in milliseconds of this machine's view of the halts, as of the last `read`. It is 0 unless the record follows another
+   * machine's, and reaches `LEASE_LIFE` when that machine's lease has expired.
+   */
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
     if (this.#log.cluster !== null) return LEASE_LIFE - Math.min(Math.max(clusterLeaseLeft(this.#path), 0), LEASE_LIFE);
     const left = Date.now() - this.#permitted.at > REBOOT_MS ? 0 : this.#permitted.until - machineNow();
-    // No lease is longer than its life: one that seems so is by the clock of before a reboot.
+    // More than `LEASE_LIFE` remaining means that the lease predates a reboot, so treat it as expired.
     return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);
   }
 
-  /** A lease came from where the followed record is held. `until`: by `machineNow`. */
+  /** Stores a lease from the followed machine. `until` is measured by `machineNow`. */
   permit(until: MonotonicMillis): void {
     this.#permitted = { until, at: Date.now() };
     this.#change('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#permitted.at);
   }
 
-  /** The last order that the rules about people's orders looked at; 0 = none yet. Throws `HaltRecordError`. */
+  /** The epoch of the last order that the alert rules have evaluated, or 0 if none. Throws `HaltRecordError`. */
   get judged(): number {
     try {
       return Number(this.#database.prepare('SELECT epoch FROM judged').get()?.['epoch'] ?? 0);
@@ -209,13 +222,13 @@ export class HaltRegister {
     this.#change('INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)', epoch);
   }
 
-  /** Who could sign before the first order. */
+  /** The initial signers, before any order changed them. */
   get firstAuthority(): HaltAuthority {
     const row = this.#database.prepare('SELECT value FROM authority').get();
     return row === undefined ? { signers: [], resumeNeeds: 1 } : (JSON.parse(String(row['value'])) as HaltAuthority);
   }
 
-  /** What follows this epoch, as it was signed. */
+  /** Returns the orders after the given epoch, with their signatures. */
   signed(after: number): readonly SignedHaltOrder[] {
     return [...this.#after.iterate(after)].map(({ value, signatures }) => ({
       order: JSON.parse(String(value)) as HaltOrder,
@@ -223,7 +236,9 @@ export class HaltRegister {
     }));
   }
 
-  /** Makes the next order durable. `draft` is signed for the epoch that it gets, by who may sign in `log`. Throws `HaltRecordError`. */
+  /**
+   * Durably appends an order. `sign` receives the draft with its assigned epoch, and the current log. Throws `HaltRecordError`.
+   */
   append(
     draft: Omit<HaltOrder, 'epoch'>,
     sign: (order: HaltOrder, log: HaltLog) => readonly HaltSignature[],
@@ -243,12 +258,12 @@ export class HaltRegister {
         return { ok: true, order };
       });
     } catch (cause) {
-      this.#log = null; // what was admitted may not be in the file
+      this.#log = null; // the in-memory log may now be ahead of the file
       throw this.#error(cause);
     }
   }
 
-  /** Of somebody whose key counts for nothing here: a row that nobody believes halts everything. Throws `HaltRecordError`. */
+  /** Halts everything without a trusted key, by appending an unsigned row that fails verification. Throws `HaltRecordError`. */
   alarm(draft: Omit<HaltOrder, 'epoch'>): HaltOrder {
     try {
       return transaction(this.#database, () => {
@@ -264,20 +279,20 @@ export class HaltRegister {
     }
   }
 
-  /** From now on whoever halts waits for this one. Throws `HaltRecordError`. */
+  /** Registers a participant, whose acknowledgement halt commands then wait for. Throws `HaltRecordError`. */
   enter(present: Partial<Present> & { who: string }): void {
     const { who, scopes = [], activityScopes, answers = 'all', process = ownIdentity(), record = null } = present;
     const value = JSON.stringify({ scopes, activityScopes, answers, process, record });
     this.#change('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
 
-  /** Another process that has entered under this name since then stays. */
+  /** Unregisters a participant, unless another process has since registered under the same name. */
   leave(who: string, { pid, started }: ProcessIdentity = ownIdentity()): void {
     const same = "value ->> '$.process.pid' = ? AND value ->> '$.process.started' = ?";
     this.#change(`DELETE FROM present WHERE who = ? AND ${same}`, who, pid, started);
   }
 
-  /** Also those whose process died without a word. */
+  /** Lists the participants, including those whose process died without unregistering. */
   present(): readonly Present[] {
     try {
       return this.#database
@@ -289,7 +304,7 @@ export class HaltRegister {
     }
   }
 
-  /** Who acknowledges twice keeps the first word. */
+  /** Records an acknowledgement. A repeat by the same participant is ignored. */
   acknowledge({ epoch, who, ...rest }: HaltAck): void {
     const value = JSON.stringify(rest);
     const kept = value.length <= ACK_CHARS_MAX ? value : JSON.stringify({ ...rest, stopped: [], left: rest.left.slice(0, 1000) });
@@ -312,7 +327,7 @@ export class HaltRegister {
   }
 
   #take(): void {
-    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#begin(); // its first operators may have come since
+    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#begin(); // the initial signers may have been added since
     for (const { epoch, value, signatures } of this.#after.iterate(this.#row)) {
       this.#row = Number(epoch);
       const why = admitRow(this.#log, String(value), String(signatures), this.#row);
@@ -350,12 +365,12 @@ export class HaltRegister {
   }
 }
 
-/** One clock for all processes of this machine, which no one sets. */
+/** A monotonic clock in milliseconds that all processes of this machine share. */
 export function machineNow(): MonotonicMillis {
   return Number(process.hrtime.bigint() / 1000n) / 1000;
 }
 
-/** What is wrong with a row, or null once it is in the log. */
+/** Adds a row to the log. Returns why it is invalid, or null on success. */
 function admitRow(log: HaltLog, value: string, signatures: string, epoch: number): string | null {
   try {
     if (value.length + signatures.length > ROW_CHARS_MAX) return `it has ${value.length + signatures.length} characters`;

@@ -1,7 +1,8 @@
 /**
- * An eye on the halt record for whoever has programs or agents: looks many times a second, has stopped what a halt covers, and
- * acknowledges with the names of what stopped and what did not. Enters itself in the record, so that whoever halts knows whom to
- * wait for. A record that cannot be read for as long as a lease lives is a halt. Owns its timer; ends nothing itself.
+ * Watches the halt record (the shared file of halt orders) for a process that runs programs or agents. It polls many times a
+ * second, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not stop. It
+ * registers itself in the record, so that halt commands wait for that acknowledgement. A record that stays unreadable for the
+ * lifetime of a permission lease counts as a halt.
  */
 import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
 import { haltId } from '../../../core/protocol/halt-order.ts';
@@ -13,55 +14,57 @@ import { type Answers, concerns, HaltRegister } from './register.ts';
 
 export interface HaltWatchSettings {
   readonly path: string;
-  /** By this name it acknowledges: `warden run/12`, `mesh`. */
+  /** The name under which it acknowledges, such as `warden run/12` (a supervisor) or `mesh`. */
   readonly who: string;
-  /** Everything here is in these, besides `global`: `run/12`, `client/acme`. */
+  /** The scopes, besides `global`, that cover all of this process's work, such as `run/12` or `client/acme`. */
   readonly scopes?: readonly string[];
-  /** The scopes that only some of the work here is in. */
+  /** Scopes that cover only part of its work. */
   readonly activityScopes?: readonly string[];
-  /** For which levels others wait for its answer; `all` unless told. It hears of all. */
+  /**
+   * The halt levels for which commands wait for its acknowledgement. Default: `all`. It is notified of every level regardless.
+   */
   readonly answers?: Answers;
-  /** An answer is expected while it lives; this process unless told. */
+  /** An acknowledgement is expected while this process is alive. Default: the current process. */
   readonly process?: ProcessIdentity;
-  /** The warden's record of groups, by which others end them when nobody answers. */
+  /** Path of the supervisor's list of process groups, which lets others kill them if no acknowledgement arrives. */
   readonly record?: string;
 }
 
 export interface HaltNotice {
-  /** `halt/7` */
+  /** For example `halt/7`. */
   readonly id: string;
   readonly scope: string;
   readonly level: HaltLevel;
   readonly by: string;
   readonly reason: string;
-  /** All that is here is in its scope. */
+  /** True if the halt covers all of this process's work. */
   readonly whole: boolean;
 }
 
 export interface HaltWatchActs {
-  /** It is in force from now on, until `over`. Answers the names of what it ends here; none when nothing here is in its scope. */
+  /** Called when a halt takes effect; `over` is called when it ends. Returns the names of the things being stopped, if any. */
   halt(notice: HaltNotice): readonly string[];
-  /** Of these, what still runs. */
+  /** Returns those of `names` that are still running. */
   left(names: readonly string[]): readonly string[];
   /** The hosts that this one works with over the network. */
   peers?(): readonly string[];
   over?(notice: HaltNotice): void;
-  /** Nobody can say any more whether something is halted. */
+  /** Called when the halt state becomes unknown, because the record is unreadable or its lease has expired. */
   blind(why: string): void;
-  /** And now somebody can again. */
+  /** Called when the halt state is known again. */
   sees?(): void;
 }
 
-const STOPPED_MS_MAX = 1000; // a group that was killed is gone in a few; what is not is told by name
+const STOPPED_MS_MAX = 1000; // a killed group exits within milliseconds; survivors are reported by name
 
 export interface HaltWatch {
-  /** Now, and not when its time comes: somebody is about to be refused for what may be over. */
+  /** Reads the record immediately. Call it before rejecting work because of a halt that may already have ended. */
   look(): void;
-  /** A halt that was seen is acknowledged first. */
+  /** Stops watching, after acknowledging any halt already seen. */
   close(): Promise<void>;
 }
 
-/** Has looked once when it returns. */
+/** Starts watching. The record has been read once by the time this returns. */
 export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): HaltWatch {
   const { path, who, scopes = [] } = settings;
   const held = new Map<number, HaltNotice>();
@@ -127,7 +130,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       hasFailed = false;
     } catch (error) {
       hasFailed = true;
-      // What lies in the place of a record that was removed knows nothing of what is halted.
+      // Do not reopen a removed record: a new file at its path would not contain the active halts.
       if (register?.isInPlace !== false) {
         register?.close();
         register = null;
@@ -150,7 +153,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       else readAt = at;
     },
   });
-  const keepAlive = setInterval(() => {}, 2 ** 30); // whoever has entered the record stays to answer
+  const keepAlive = setInterval(() => {}, 2 ** 30); // a registered process must stay alive to acknowledge
   return {
     look,
     async close() {
@@ -161,7 +164,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       try {
         if (register?.isInPlace === true) register.leave(who, settings.process);
       } catch {
-        // On a full disk the entry stays; the next halt sees that its process has ended and removes it.
+        // On a full disk the entry stays. The next halt sees that its process has ended and removes it.
       }
       register?.close();
     },
