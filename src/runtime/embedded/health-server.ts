@@ -1,11 +1,11 @@
 /**
- * `/metrics`, `/healthz` and `/readyz` for a Prometheus or a supervisor on the same machine. Listens on 127.0.0.1 alone, answers GET,
- * and only to who asked for this machine by a name of its own, so that no page in a browser can read it. Holds no state.
+ * Serves `/metrics`, `/healthz` and `/readyz` for Prometheus or a service manager on the same machine. It listens only on
+ * 127.0.0.1, accepts only GET, and requires a loopback Host header, so a web page cannot read it through DNS rebinding.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { createGuardedServer, refuseInJson } from './http-guard.ts';
 
-/** ready: takes work. degraded: it does, and something is wrong. not-ready: nothing new starts. */
+/** `ready` accepts work, `degraded` accepts work despite a problem, and `not-ready` starts nothing new. */
 export interface Readiness {
   readonly status: 'ready' | 'degraded' | 'not-ready';
   readonly reasons: readonly string[];
@@ -16,10 +16,10 @@ export interface HealthServer {
   close(): Promise<void>;
 }
 
-const CONNECTIONS_MAX = 32; // a scraper, a supervisor and some curious people
+const CONNECTIONS_MAX = 32; // enough for a scraper, a service manager and a few users
 const REQUEST_MS_MAX = 5_000;
 
-/** For a server that has more to do: false where something else was asked for. */
+/** Handles a health endpoint, also within a larger server. Returns false if the request is for something else. */
 export function answerHealth(
   request: IncomingMessage,
   response: ServerResponse,
@@ -36,7 +36,7 @@ export function answerHealth(
     case '/metrics':
       return answer(200, 'text/plain; version=0.0.4; charset=utf-8', metrics());
     case '/healthz':
-      return json(200, { status: 'alive' }); // who hangs does not answer
+      return json(200, { status: 'alive' }); // a hung process fails this check by not responding
     case '/readyz': {
       const found = readiness();
       return json(found.status === 'not-ready' ? 503 : 200, found);
@@ -46,7 +46,7 @@ export function answerHealth(
   }
 }
 
-/** Port 0 takes any that is free. Rejects with words for a person where the port is taken. */
+/** Starts the server. Port 0 picks a free port. Rejects with a readable message if the port is in use. */
 export function serveHealth(port: number, metrics: () => string, readiness: () => Readiness): Promise<HealthServer> {
   const server = createGuardedServer({ host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX }, (request, response) => {
     const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
@@ -58,7 +58,7 @@ export function serveHealth(port: number, metrics: () => string, readiness: () =
   return listen(server, port, '127.0.0.1');
 }
 
-/** Rejects with words for a person. */
+/** Starts listening. Rejects with a readable message if the port cannot be used. */
 export function listen(server: Server, port: number, host: string): Promise<HealthServer> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {

@@ -1,8 +1,8 @@
-/** The directory that Skein keeps in a repository. Whoever needs it first makes it here, so that git never shows it. */
+/** Creates Skein's state directory, with private permissions and a `.gitignore`, so that git never shows it. */
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
-/** Makes `.skein/`, which ignores itself. A directory that was there under another name is somebody's, and keeps what git sees of it. */
+/** Creates the state directory. An existing directory not named `.skein` belongs to the user, and is left unchanged. */
 export function makeHome(home: string): void {
   const made = mkdirSync(home, { recursive: true }) !== undefined;
   if (!made && basename(home) !== '.skein') return;
@@ -14,13 +14,13 @@ export function makeHome(home: string): void {
   }
 }
 
-/** Closes a directory to other users, also one that an earlier release left open. One that another user owns is not changed. */
+/** Removes other users' access to a directory, which an earlier release may have left open. Skips one that another user owns. */
 export function makePrivate(directory: string): void {
   const { mode, uid } = statSync(directory);
   if ((mode & 0o077) === 0 || uid !== process.getuid?.()) return;
   try {
     chmodSync(directory, mode & 0o7700);
   } catch {
-    // a file system that is read-only, or has no modes
+    // The file system is read-only or does not support permissions.
   }
 }

@@ -1,10 +1,10 @@
-/** The request rate and the failed sign-ins of each client of a server, in bounded memory. */
+/** Rate limits on requests and failed sign-ins for each client address of an HTTP server, in bounded memory. */
 import { hash } from 'node:crypto';
 import { GcraTable, type RateLimit } from '../../core/structures/gcra.ts';
 
 const CLIENTS_MAX = 4_096;
 const CREDENTIALS_MAX = 16;
-const PENDING_MS = 40_000; // a stream stays open, and a response that is queued behind another may never close
+const PENDING_MS = 40_000; // pending attempts expire, because a stream or a queued response may never close
 const BURST_SECONDS = 4;
 const [ANONYMOUS, AUTHENTICATED, FAILURES] = [0, 1, 2];
 
@@ -18,7 +18,7 @@ export class Clients {
     this.#limits = [...requests, { count: 1, perMs: 2000, burst: 20 }];
   }
 
-  /** Forgets the client that has been silent the longest. */
+  /** Returns the state of a client address. At the size limit, evicts the least recently used client. */
   of(address: string): Client {
     const client = this.#byAddress.get(address) ?? new Client(this.#limits);
     this.#byAddress.delete(address);
@@ -32,7 +32,7 @@ class Client {
   readonly #rates: GcraTable;
   readonly #accepted = new Set<string>();
   readonly #rejected = new Set<string>();
-  /** New credentials whose requests are unanswered, and since when. They count as failures, or many could be tried at once. */
+  /** Start times of unanswered requests with new credentials. They count as failures, or many could be tried in parallel. */
   readonly #pending = new Map<string, number>();
 
   constructor(limits: readonly RateLimit[]) {
@@ -45,8 +45,9 @@ class Client {
   }
 
   /**
-   * Null if the client may not try a new credential now; otherwise a function that takes the response's status. Only new
-   * credentials count and are held back, so a tab with an old token locks out nobody who shares its address.
+   * Starts a sign-in attempt. Returns null if the client may not try a new credential now, and otherwise a function to call with
+   * the response's status. Only new credentials are counted and throttled, so a browser tab with an old token does not lock out
+   * others at the same address.
    */
   attempt(credential: string): ((status: number) => void) | null {
     const digest = hash('sha256', credential, 'base64');

@@ -1,4 +1,4 @@
-/** The checks that every HTTP server of Skein makes before it looks at a request: Host, Origin, size, rate and time. */
+/** The checks that every Skein HTTP server applies before it handles a request: Host, Origin, size, rate and timeouts. */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Clients } from './http-guard-clients.ts';
 
@@ -7,21 +7,21 @@ export interface GuardOptions {
   readonly host: string;
   /** The URL under which other machines reach it. */
   readonly publicUrl?: string | null;
-  /** PEM. Makes it an HTTPS server. */
+  /** Certificate and key in PEM. If set, the server uses HTTPS. */
   readonly tls?: { readonly cert: string; readonly key: string } | null;
   /** Whether a proxy appends the client's address to `X-Forwarded-For`. */
   readonly behindProxy?: boolean;
   /** Compared with `Content-Length`. A listener that reads a body must also count its bytes. Default: 1 MiB. */
   readonly bodyBytesMax?: number;
-  /** For receiving a request, not for answering it. Default: 30 s. */
+  /** Time limit for receiving a request, not for answering it. Default: 30 s. */
   readonly requestMsMax?: number;
   /** Per client address. Default: 500. */
   readonly requestsPerSecond?: number;
   /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
   readonly isAuthenticated?: (request: IncomingMessage) => boolean;
-  /** What a request signs in with; it has failed if the status is 401. Default: its `Authorization` header. */
+  /** Extracts a request's credential. A 401 response counts as a failed sign-in. Default: the `Authorization` header. */
   readonly credentialOf?: (request: IncomingMessage) => string | undefined;
-  /** Exempts a request from the Host check. Default: all, if neither a loopback address nor `publicUrl` tells the server's name. */
+  /** Exempts a request from the Host check. By default all are exempt if the server is not on loopback and has no `publicUrl`. */
   readonly anyHost?: (request: IncomingMessage) => boolean;
   /** Writes an error. Default: `{"error": message}`. */
   readonly refuse?: (response: ServerResponse, status: number, message: string) => void;
@@ -55,7 +55,7 @@ export function createGuardedServer(
   function refusalOf(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
-    // A site whose DNS name was pointed at this address sends its own name.
+    // DNS rebinding: a site whose name was pointed at this address still sends its own name as the Host.
     if (!names.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
       return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
     const own = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
@@ -92,7 +92,7 @@ export function createGuardedServer(
 
   const headersTimeout = Math.min(HEADERS_MS_MAX, requestMsMax);
   const limits = { requestTimeout: requestMsMax, headersTimeout, connectionsCheckingInterval: Math.ceil(headersTimeout / 2) };
-  // An import of node:http would add 50 ms to every start, whether anything listens or not.
+  // Loaded lazily: a static import of node:http would add 50 ms to every startup.
   const server =
     tls === null
       ? process.getBuiltinModule('node:http').createServer(limits)
@@ -112,7 +112,7 @@ export function refuseInJson(response: ServerResponse, status: number, error: st
 }
 
 function addressOf({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
-  // The earlier entries are whatever the client sent.
+  // Use the last entry, which the proxy appended. The client can forge the earlier ones.
   const forwarded = behindProxy
     ? String(headers['x-forwarded-for'] ?? '')
         .split(',')
@@ -120,7 +120,7 @@ function addressOf({ headers, socket }: IncomingMessage, behindProxy: boolean): 
     : '';
   const address = forwarded.trim().slice(0, 64) || (socket.remoteAddress ?? '');
   if (address.includes('.')) return address.replace(/:\d+$/, '');
-  // One IPv6 subscriber has a whole /64.
+  // Group IPv6 addresses by /64 prefix, because one subscriber has a whole /64.
   const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
   return [...head, ...Array.from({ length: 8 - head.length - tail.length }, () => '0'), ...tail].slice(0, 4).join(':');
 }

@@ -1,5 +1,5 @@
-/** One machine: real clock, real processes, SQLite. */
-export { schemaLibrary } from './checking.ts'; // loading this room is what provides it
+/** The single-machine runtime: the ports implemented with the real clock, real processes and SQLite. */
+export { schemaLibrary } from './checking.ts'; // importing this also registers the schema library's loader
 export { type ActivityFunction, type ActivityIo, ActivityError, blameless, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, failureOf } from './activities.ts';
 export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';

@@ -1,9 +1,9 @@
 /**
- * Keys of a host on this machine: one seed in `identity.seed` of the host's directory, for its owner alone, drawn once. Never
- * prints it, never sends it, never writes it again; what the host is called and which key is current stands in the membership
- * log. A host whose seed is gone or was seen by somebody gets a new one and has to be admitted anew.
+ * A host's signing keys, all derived from one seed in `identity.seed` in the host's directory. The seed is generated once, is
+ * readable only by its owner, and is never printed, sent or rewritten. The host's name and current key are in the membership log.
+ * If the seed is lost or exposed, the host needs a new one and must be admitted again.
  *
- *   identity.seed, 44 bytes: "SKS" 1 · 32 B seed · first 8 B of SHA-256 of both
+ *   identity.seed, 44 bytes: "SKS", version 1, 32 B seed, first 8 B of the SHA-256 of those
  */
 import { randomFillSync } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
@@ -20,16 +20,16 @@ const SEED_END = 36;
 const FILE_BYTES = 44;
 
 export interface KeysOptions {
-  /** The host's own directory; made for its owner alone where it is not there. */
+  /** The host's directory. If missing, it is created with access for its owner only. */
   readonly directory: string;
   /** `host:<realm>/<id>` */
   readonly host: string;
-  /** Fed from the membership log by the caller. */
+  /** The public keys of the realm. The caller keeps it up to date from the membership log. */
   readonly ring: KeyRing;
   readonly crypto: Crypto;
 }
 
-/** Throws `KeysError` when the seed can be read by others, is damaged, or the disk does not give or take it. */
+/** Throws `KeysError` if the seed is readable by others, is corrupt, or cannot be read or written. */
 export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
   const seed = openSeed(join(directory, 'identity.seed'), host, crypto);
   const keys = new HostKeys(host, seed, ring, crypto);
@@ -44,7 +44,7 @@ export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
   };
 }
 
-/** The 32 bytes in this file, drawn now where there is none; the caller wipes them. */
+/** Returns the 32-byte seed in this file, generating it if the file is missing. The caller must wipe the bytes. */
 export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Array {
   let bytes: Uint8Array;
   try {
@@ -70,7 +70,7 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
   );
 }
 
-/** Null where there is none yet. */
+/** Returns null if the file does not exist. */
 function readSeed(path: string): Uint8Array | null {
   let file: number;
   try {
@@ -89,14 +89,14 @@ function readSeed(path: string): Uint8Array | null {
         `${path} is accessible to other users (mode ${(mode & 0o777).toString(8)}): run chmod 600 on it, and replace the key if it may have been read`,
       );
     }
-    const bytes = new Uint8Array(FILE_BYTES + 1); // one more, so that a longer file is seen
+    const bytes = new Uint8Array(FILE_BYTES + 1); // one extra byte, to detect a file that is too long
     return bytes.subarray(0, readSync(file, bytes));
   } finally {
     closeSync(file);
   }
 }
 
-/** Whole or not at all, once: a second host that draws at the same time takes the first one's. */
+/** Creates the seed file atomically. If two hosts race, both use the seed that was linked first. */
 function drawSeed(path: string, primitives: Crypto): Uint8Array {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const bytes = new Uint8Array(FILE_BYTES);
@@ -104,7 +104,7 @@ function drawSeed(path: string, primitives: Crypto): Uint8Array {
   randomFillSync(bytes, 4, 32);
   bytes.set(check(bytes, primitives), SEED_END);
   const beside = `${path}.${process.pid}`;
-  rmSync(beside, { force: true }); // of a process that died here and had our number
+  rmSync(beside, { force: true }); // left by a dead process with the same pid
   const file = openSync(beside, 'wx', 0o600);
   try {
     writeSync(file, bytes);

@@ -1,4 +1,4 @@
-/** Splits a byte stream into UTF-8 lines, and holds no more than the limit of one line in memory. */
+/** Splits a byte stream into UTF-8 lines. Memory use is bounded by the maximum line length. */
 const NEWLINE = 0x0a;
 
 export class LineFramer {
@@ -12,8 +12,8 @@ export class LineFramer {
   }
 
   /**
-   * The lines that this chunk completes, including empty ones. A line that is too long is reported as null, once and as soon as it
-   * passes the limit, and is skipped to its end. The caller may reuse the chunk.
+   * Returns the lines that this chunk completes, including empty ones. A line that is too long is reported once as null, as soon
+   * as it exceeds the limit, and is skipped to its end. The caller may reuse the chunk.
    */
   push(chunk: Buffer): (string | null)[] {
     const lines: (string | null)[] = [];
@@ -36,7 +36,7 @@ export class LineFramer {
     return lines;
   }
 
-  /** Takes the last line, which has no newline. Empty if there is none, or if it was too long. */
+  /** Returns and clears the unterminated last line. The result is empty if there is none or it was too long. */
   end(): string {
     const parts = this.#parts;
     this.#parts = [];

@@ -1,20 +1,20 @@
 /**
- * OAuth logins as agent programs store them: a JSON object with one entry for each account. A refresh token works once, so a login
- * survives only if the newest token is kept. Pure.
+ * Pure functions on the OAuth login files of agent CLIs: a JSON object with one entry per account. A refresh token can be used
+ * only once, so a login survives only if the newest token is kept.
  */
 type Entries = Readonly<Record<string, unknown>>;
 
 const REFRESH_TOKEN = /^refresh(?:_?token)?$/i;
 const EXPIRY = /^(?:expires|expiresAt|expiry_date)$/;
-/** What a refresh replaces. An address, such as `token_uri`, is not among it. */
+/** The fields that a refresh replaces. URLs such as `token_uri` are excluded. */
 const RENEWED = /^(?:access|refresh|id)(?:_?token)?$|^token$|^expir/i;
 const DEPTH_MAX = 4;
-/** The programs refresh an access token this long before it expires. */
+/** Agent CLIs refresh an access token this long before it expires. */
 const EARLY_MS = 5 * 60_000;
 /** Codex also refreshes a login of this age. */
 const AGE_MS_MAX = 8 * 24 * 3_600_000;
 
-/** Null unless the text is a complete JSON object. */
+/** Returns null unless the text is a complete JSON object. */
 export function parseEntries(text: string): Entries | null {
   try {
     const value: unknown = JSON.parse(text);
@@ -28,7 +28,7 @@ export function holdsLogin(entries: Entries | null): entries is Entries {
   return entries !== null && refreshTokens(entries).length > 0;
 }
 
-/** The refresh tokens that a program would redeem if it started at `now`. */
+/** Returns the refresh tokens that an agent CLI would redeem if it started at `now`. */
 export function dueTokens(entries: Entries, now: number): string[] {
   const isOld = typeof entries.last_refresh === 'string' && Date.parse(entries.last_refresh) + AGE_MS_MAX <= now;
   return [entries, ...Object.values(entries)].flatMap((entry) => {
@@ -41,18 +41,21 @@ export function dueTokens(entries: Entries, now: number): string[] {
 /** Reconciles the user's login file with an agent's copy of it, entry by entry, for as long as the agent runs. */
 export class LoginMerge {
   #agreed: Entries = {};
-  /** Tokens that either side has replaced, and those of them that the agent redeemed. */
+  /** Tokens that either side has replaced. `#redeemed` is the subset that the agent used up. */
   readonly #replaced = new Set<string>();
   readonly #redeemed = new Set<string>();
 
-  /** What both sides should hold. The agent can add and renew a login, but cannot remove one or bring back an older token. */
+  /**
+   * Returns the content that both files should have. The agent can add or renew a login, but not remove one or restore an old
+   * token.
+   */
   merge(user: Entries, agent: Entries): Entries {
     const names = [...new Set([...Object.keys(user), ...Object.keys(agent)])];
     const chosen = names.map((name) => [name, this.#choose(name, user[name], agent[name])] as const);
     return Object.fromEntries(chosen.filter(([, value]) => value !== undefined));
   }
 
-  /** Call it once both sides hold `merged`. `user` is what the user's side held before. */
+  /** Call once both files contain `merged`. `user` is the previous content of the user's file. */
   agree(merged: Entries, user: Entries): void {
     const [kept, users] = [refreshTokens(merged), refreshTokens(user)];
     for (const token of refreshTokens(this.#agreed).filter((each) => !kept.includes(each))) {
@@ -74,7 +77,7 @@ export class LoginMerge {
   }
 }
 
-/** `user` with the tokens and expiry of each account for which `agent` holds a refresh token that is not in `known`. Adds no field. */
+/** Returns `user` with the agent's tokens and expiry for each account whose refresh token is not in `known`. Adds no fields. */
 export function withRenewedTokens(user: unknown, agent: unknown, known: ReadonlySet<string>, depth: number = DEPTH_MAX): unknown {
   if (depth === 0 || typeof user !== 'object' || user === null || typeof agent !== 'object' || agent === null) return user;
   const isRenewed = refreshTokens(user, 1).length > 0 && refreshTokens(agent, 1).some((token) => !known.has(token));
@@ -101,10 +104,11 @@ function fields(value: unknown, depth: number): [string, unknown][] {
   return Object.entries(value).flatMap((field) => [field, ...fields(field[1], depth - 1)]);
 }
 
-/** In milliseconds since the epoch; Infinity for a field that names no expiry. */
+/** Returns the expiry in a field, in milliseconds since the epoch, or Infinity if the field has none. */
 function expiryIn(name: string, value: unknown): number {
   if (EXPIRY.test(name) && typeof value === 'number') return value;
   if (name !== 'access_token' || typeof value !== 'string') return Infinity;
-  const expiry = parseEntries(Buffer.from(value.split('.')[1] ?? '', 'base64url').toString())?.exp; // RFC 7519, 4.1.4
+  // The JWT `exp` claim (RFC 7519, 4.1.4).
+  const expiry = parseEntries(Buffer.from(value.split('.')[1] ?? '', 'base64url').toString())?.exp;
   return typeof expiry === 'number' ? expiry * 1000 : Infinity;
 }

@@ -1,4 +1,4 @@
-/** Which machine this is, as a short hash that a restart does not change. */
+/** Identifies this machine by a short hash that is stable across restarts. */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -11,7 +11,7 @@ export function machineName(): string {
   try {
     identity = readFileSync('/etc/machine-id', 'utf8').trim() || identity;
   } catch {
-    // not Linux, or a container without one
+    // Not Linux, or a container without a machine id: use the host name.
   }
   return (name = createHash('sha256').update(`skein machine ${identity}`).digest('hex').slice(0, 12));
 }

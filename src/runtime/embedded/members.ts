@@ -1,7 +1,7 @@
 /**
- * Who belongs to one realm: membership records in the register that its hosts share, folded by each of them in the same order
- * into one key ring. The operator of the directory lets hosts in, so whoever can read its seed can join; a key that is taken out
- * is out at every host as soon as it has read on. Keeps no secret and decides about no message.
+ * The membership of a realm (a group of hosts). Signed membership records form a log in the shared coordination store
+ * (`Register`), and every host applies them in the same order to build the same key ring. The operator's key admits hosts, so
+ * anyone who can read its seed can join. A revocation takes effect on each host as soon as it reads the record.
  */
 import { fromBase64, fromHex, base64, hex, type Millis, sha256 } from '../../core/kernel/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -26,13 +26,13 @@ export interface MembersOptions {
   readonly now: () => Millis;
 }
 
-/** A register that can bring its watchers up to date: at once where it is a file, when a server answered where it is none. */
+/** A coordination store whose `refresh` brings its watchers up to date: synchronously for a file, asynchronously for a server. */
 export interface SharedRegister extends Register {
   refresh(): void | Promise<void>;
   close(): void;
 }
 
-/** One entry of the log: the record, and when it was written. */
+/** One entry of the log: a record and the time it was written. */
 interface Entry {
   readonly at: Millis;
   /** Base64. */
@@ -42,7 +42,7 @@ interface Entry {
 export class Members {
   readonly ring: KeyRing;
   readonly #options: MembersOptions;
-  /** What became of records that were written here. */
+  /** The result of applying each record that this host is appending, by key. Null means that it was accepted. */
   readonly #answers = new Map<string, Refusal | null>();
   readonly #forget: () => void;
   readonly #facts: KeyFact[];
@@ -57,21 +57,21 @@ export class Members {
     this.#forget = register.watch(PREFIX, ({ key, value }) => value !== null && this.#read(key, value));
   }
 
-  /** Reads on at once: before the first question, and for who meets somebody that it does not know yet. */
+  /** Reads new records now. Call it before first using the ring, and on meeting an unknown peer. */
   refresh(): void | Promise<void> {
     return this.#options.register.refresh();
   }
 
-  /** Tells whom it trusts and of every record that holds, from the first of the log on: for the ledger of a host. */
+  /** Reports the trusted operator key and every accepted record, past and future, so that a host can add them to its ledger. */
   follow(onFact: (fact: KeyFact) => void): void {
     this.#onFact = onFact;
     for (const fact of this.#facts) onFact(fact);
   }
 
-  /** Lets a host or an agent in with the key that it signs with now, unless that one is active already. */
+  /** Admits a host or an agent with its current signing key, unless that key is already active. */
   async admit(member: string, key: Signer): Promise<void> {
     const now = this.#options.now();
-    // A pending key was admitted while the clock was ahead.
+    // A key is pending if it was admitted while the clock was ahead.
     if (this.ring.isActive(key.id, now) || this.ring.keyAt(key.id, now)?.state === 'pending') return;
     const refused = await this.append(
       admitMember({ member, from: now, until: now + KEY_LIFE_MAX, key }, this.#options.operator.key),
@@ -79,12 +79,12 @@ export class Members {
     if (refused !== null) throw new Error(`${member} was not admitted: ${refused.detail}`);
   }
 
-  /** The operator takes a member out: whatever any of its keys signs or seals counts nowhere from now on. */
+  /** Revokes all of a member's keys as the operator. From now on, no host accepts anything that they authenticate. */
   async revoke(member: string): Promise<void> {
     const from = this.#options.now();
     const written = new Set<string>();
     await this.refresh();
-    // Looked for anew after each record: until its key is out, a member can hand over to another.
+    // Search again after each record, because the member can rotate to a new key until its current one is revoked.
     for (;;) {
       const left = this.ring
         .list()
@@ -96,7 +96,7 @@ export class Members {
     }
   }
 
-  /** Writes a record into the log; answers why it changes nothing, null when it holds. Every other host reads it within 50 ms. */
+  /** Appends a record to the log. Returns why it was rejected, or null if it was accepted. Other hosts read it within 50 ms. */
   async append(record: Uint8Array): Promise<Refusal | null> {
     const { register, now } = this.#options;
     const key = PREFIX + hex(sha256(record)).slice(0, 32);
@@ -117,7 +117,7 @@ export class Members {
     this.#forget();
   }
 
-  /** In the order of the log, at the time of the entry: every host has the same ring. */
+  /** Applies a record in log order and at the entry's own timestamp, so that every host builds the same ring. */
   #read(key: string, value: string): void {
     const { at, record } = JSON.parse(value) as Entry;
     this.#at = Math.max(this.#at, at);

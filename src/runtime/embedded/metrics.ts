@@ -1,6 +1,6 @@
 /**
- * What is measured in one process: sums of what is counted, quantiles of what takes time, gauges that are asked when somebody looks.
- * A name may carry labels as Prometheus writes them. Times are those of the last interval, so that a good hour hides no bad minute.
+ * The metrics of one process: counters, latency quantiles, and gauges that are evaluated on each read. A name may carry labels in
+ * Prometheus syntax. Quantiles cover only the last completed interval, so that a long history cannot hide a recent spike.
  */
 import type { Telemetry } from '../../core/ports/index.ts';
 import { metricHeader } from '../../core/protocol/metric-help.ts';
@@ -13,7 +13,7 @@ export interface Measured {
 }
 
 const QUANTILES = [50, 95, 99] as const;
-const NAMES_MAX = 2_048; // the names of the code with the contracts of a fleet; what comes beyond is counted as one
+const NAMES_MAX = 2_048; // covers the built-in names for each contract of a fleet; further counters share one name
 
 export class Metrics implements Telemetry {
   readonly #sums = new Map<string, number>();
@@ -21,7 +21,7 @@ export class Metrics implements Telemetry {
   #before = new Map<string, QuantileSketch>();
   readonly #gauges: (() => Iterable<readonly [name: string, value: number]>)[] = [];
 
-  /** Names that end in `_total` add up, those in `_ms` are times. */
+  /** Records a value. A name that ends in `_ms` is a latency. Any other, usually ending in `_total`, is a counter. */
   measure(name: string, value: number): void {
     if (!/_ms(?:\{|$)/.test(name)) {
       const kept = this.#sums.has(name) || this.#sums.size < NAMES_MAX ? name : 'skein_metrics_beyond_total';
@@ -40,7 +40,7 @@ export class Metrics implements Telemetry {
     this.#gauges.push(read);
   }
 
-  /** An interval is over: what took time from now on is told apart from what did before. */
+  /** Ends the current interval. Its quantiles are reported until the next call. */
   turn(): void {
     this.#before = this.#times;
     this.#times = new Map();
@@ -62,7 +62,7 @@ export class Metrics implements Telemetry {
   }
 }
 
-/** Text as Prometheus scrapes it. */
+/** Formats metrics in the Prometheus text exposition format. */
 export function exposition(measured: readonly Measured[]): string {
   const lines: string[] = [];
   for (const metric of new Set(measured.map((each) => each.metric))) {

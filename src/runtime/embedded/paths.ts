@@ -7,7 +7,7 @@ export function within(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }
 
-/** The entry itself, not a link's target; null when it is missing or out of this user's reach. */
+/** Like `lstat`, but returns null if the entry is missing or inaccessible. */
 export function entryAt(path: string): Stats | null {
   try {
     return lstatSync(path, { throwIfNoEntry: false }) ?? null;
@@ -16,9 +16,9 @@ export function entryAt(path: string): Stats | null {
   }
 }
 
-/** The path without symbolic links; null when it leads nowhere. */
+/** Resolves symbolic links. Returns null if the path does not exist. */
 export function realPath(path: string): string | null {
-  if (entryAt(path) === null) return null; // most paths asked about are missing, and an exception costs ten times as much
+  if (entryAt(path) === null) return null; // most paths are missing, and an exception costs ten times as much
   try {
     return realpathSync.native(path);
   } catch {
@@ -26,7 +26,7 @@ export function realPath(path: string): string | null {
   }
 }
 
-/** The names in a directory; none when it cannot be read. */
+/** Lists a directory. Returns an empty array if it cannot be read. */
 export function namesIn(directory: string): string[] {
   try {
     return readdirSync(directory);
@@ -51,7 +51,7 @@ function unlock(path: string): void {
   for (const name of namesIn(path)) unlock(join(path, name));
 }
 
-/** Removes the entries of `directory` that are named `<pid>-…` after a process that has ended. */
+/** Removes the entries of `directory` named `<pid>-…` whose process has ended. `salvage` is called on each one first. */
 export function removeAbandoned(directory: string, salvage?: (path: string) => void): void {
   for (const name of namesIn(directory)) {
     const pid = /^(\d+)-/.exec(name)?.[1];
@@ -60,7 +60,7 @@ export function removeAbandoned(directory: string, salvage?: (path: string) => v
       salvage?.(join(directory, name));
       removeAll(join(directory, name));
     } catch {
-      // Another process is removing it too, or the next one will.
+      // Another process is removing it too, or a later cleanup will.
     }
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Keys of people: Ed25519 in PEM, as openssl writes them. One with a passphrase is asked for it with every use, on the terminal itself
- * as ssh does, so that neither a program of the same user nor an open terminal can use it. Remembers nothing.
+ * Opens a person's Ed25519 key in PEM, as written by openssl. A passphrase is requested on every use and never cached. Like ssh,
+ * it is read from the terminal device, so neither another program of the same user nor an unattended terminal can use the key.
  */
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { closeSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
 import { KeysError } from '../../core/ports/keys.ts';
 
-/** null = there is no terminal to ask on. */
+/** Prompts for a passphrase. Returns null if there is no terminal. */
 export type AskPassphrase = (file: string) => string | null;
 
 const BEGIN = '-----BEGIN ';
@@ -17,7 +17,7 @@ export function isPem(path: string): boolean {
   try {
     return readFileSync(path, 'latin1').startsWith(BEGIN);
   } catch {
-    return false; // whoever reads it next says why it cannot be read
+    return false; // the next read of the file reports the error
   }
 }
 
@@ -46,7 +46,7 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   return key;
 }
 
-/** The shell reads the line, because it gives the terminal its echo back when it is interrupted. */
+/** A shell reads the line, so that its trap restores the terminal's echo after an interrupt. */
 const READ_HIDDEN = `trap 'stty echo; exit 1' INT TERM; stty -echo; IFS= read -r line; stty echo; printf %s "$line"`;
 
 function askOnTerminal(file: string): string | null {

@@ -1,6 +1,6 @@
 /**
- * Where things are kept. In the user's repository only `.skein/` (it ignores itself); everything bulky and everything an agent
- * can write to is under the user's cache directory or beside it, never inside their tree.
+ * The locations of Skein's files. The user's repository gets only `.skein/`, which git ignores. Bulky data and anything that an
+ * agent can write to go in the user's cache directory or /var/tmp, never in the working tree.
  */
 import { createHash } from 'node:crypto';
 import { accessSync, chmodSync, constants, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -8,29 +8,29 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export interface Places {
-  /** `<repository>/.skein` */
+  /** The state directory, `<repository>/.skein`. */
   readonly home: string;
   runDirectory(run: string): string;
-  /** One SQLite file per host; a run is one host. */
+  /** The run's SQLite store. Each run has one host, and each host one store. */
   store(run: string): string;
   blobs(run: string): string;
   /** JSON with the control socket's path, pid and start time of the live host. */
   hostFile(run: string): string;
-  /** Halts and resumes of this repository, signed: hosts, wardens and commands share it. */
+  /** The signed halt and resume orders of this repository, shared by hosts, process supervisors and commands. */
   readonly haltRecord: string;
-  /** Who countersigns the ledgers of this repository, outside of every run. */
+  /** The database of the witness, which countersigns this repository's ledgers. It is outside every run's directory. */
   readonly witness: string;
-  /** What runs may use and have used of the money of a day. */
+  /** The database of the daily budget: what runs have reserved and spent. */
   readonly money: string;
-  /** The operator's key, for its owner alone. */
+  /** The operator's key, readable only by its owner. */
   readonly operatorSeed: string;
   /** Private clones of attempts: `<clones>/<repository>/runs/<run>/`. */
   workspaces(run: string): string;
-  /** Verdicts by tree hash, shared by all runs of this repository. */
+  /** Cached check results by tree hash, shared by all runs of this repository. */
   readonly verdicts: string;
-  /** Links to dependencies, shared by all runs of this repository; on the disk of its clones. */
+  /** Links to installed dependencies, shared by all runs of this repository. On the same file system as the clones. */
   readonly prepared: string;
-  /** Large checkouts while they are deleted in the background; on the same disk. */
+  /** Large checkouts that are being deleted in the background. On the same file system as the clones. */
   readonly trash: string;
 }
 
@@ -42,8 +42,8 @@ export function cacheHome(env: Readonly<Record<string, string | undefined>> = pr
 }
 
 /**
- * Clones lie in no hidden directory where that can be helped: web servers do not serve what lies below one, globs and linters
- * pass it by, and a check that is green in the user's tree would be red in its clone. `SKEIN_CACHE` is taken as it is.
+ * Returns the directory for clones, avoiding hidden directories if possible. Web servers, globs and linters skip paths below one,
+ * so a check that passes in the user's tree could fail in a clone. `SKEIN_CACHE` is always used as given.
  */
 export function cloneHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   const cache = cacheHome(env);
@@ -53,28 +53,28 @@ export function cloneHome(env: Readonly<Record<string, string | undefined>> = pr
   return isOurs(open) ? open : cache;
 }
 
-/** A directory of this user alone, in which programs may be run; made when it is missing. */
+/** Creates the directory if needed. Returns whether it is private to this user and allows programs to be executed. */
 function isOurs(directory: string): boolean {
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     const { uid, mode } = lstatSync(directory);
-    if (uid !== process.getuid!() || (mode & 0o170077) !== 0o040000) return false; // a link, or open to others
+    if (uid !== process.getuid!() || (mode & 0o170077) !== 0o040000) return false; // a symbolic link, or accessible to others
     const program = join(directory, '.runs');
     writeFileSync(program, '');
     chmodSync(program, 0o700);
-    accessSync(program, constants.X_OK); // refused where the disk is mounted noexec
+    accessSync(program, constants.X_OK); // fails on a noexec mount
     return true;
   } catch {
     return false;
   }
 }
 
-/** The witness of all hosts that share this directory. */
+/** Returns the path of the witness database for all hosts that share this state directory. */
 export function witnessOf(home: string): string {
   return join(home, 'witness', 'seen.db');
 }
 
-/** `home`: where `.skein` is to be looked for while it is not in its place yet. */
+/** Returns the paths for a repository. The third argument overrides the state directory, for one that is not yet in place. */
 export function placesOf(
   repository: string,
   env: Readonly<Record<string, string | undefined>> = process.env,
@@ -104,13 +104,13 @@ export function placesOf(
   };
 }
 
-/** Directory for control sockets: 0700 and short, because a socket path ends at 107 bytes. */
+/** Returns the directory for control sockets. It must be short, because a socket path is limited to 107 bytes. */
 export function socketHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   const own = env.XDG_RUNTIME_DIR ?? '';
   return own !== '' && mayWrite(own) ? join(own, 'skein') : join(tmpdir(), `skein-${process.getuid?.() ?? 0}`);
 }
 
-/** Who became another user by `su` is still told the directory of the first one. */
+/** After `su`, `XDG_RUNTIME_DIR` still names the previous user's directory, which is not writable. */
 function mayWrite(directory: string): boolean {
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);

@@ -1,6 +1,6 @@
 /**
- * Which process a pid means: a pid alone is reused, a pid with its start time is not. The start time is an opaque text, compared
- * for equality only. Linux reads /proc, other systems ask `ps`. A zombie counts as dead: it holds nothing any more.
+ * Identifies a process by its pid and start time, because pids are reused. The start time is an opaque string, compared only for
+ * equality. It comes from /proc on Linux and from `ps` elsewhere. A zombie counts as dead.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ export interface ProcessIdentity {
   readonly started: string;
 }
 
-/** Null when no such process runs. */
+/** Returns null if no such process is running. */
 export function identityOf(pid: number): ProcessIdentity | null {
   if (!Number.isSafeInteger(pid) || pid <= 0) return null;
   const started = process.platform === 'linux' ? fromProc(pid) : fromPs(pid);
@@ -29,7 +29,7 @@ export function isAlive(identity: ProcessIdentity): boolean {
   return identityOf(identity.pid)?.started === identity.started;
 }
 
-/** A new name for a temporary file or directory, which tells other processes whose it is. */
+/** Returns a new name for a temporary file or directory, from which other processes can identify its owner. */
 export function temporaryName(): string {
   return `skein-${tagOf(ownIdentity())}-${randomBytes(6).toString('hex')}.part`;
 }
@@ -46,12 +46,12 @@ function tagOf({ pid, started }: ProcessIdentity): string {
 
 let boot: string | null = null;
 
-/** Ticks since boot are only unique together with the boot. */
+/** Returns the start time, prefixed with the boot id because it is measured in ticks since boot. */
 function fromProc(pid: number): string | null {
   try {
     boot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' '); // the name before it may hold spaces and brackets
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' '); // the command name may contain spaces and parentheses
     return fields[0] === 'Z' || fields[0] === 'X' ? null : `${boot}/${fields[19]}`;
   } catch {
     return null;

@@ -1,4 +1,6 @@
-/** Entry of the thread of a `PureThread`. It loads the module with the functions and no more, because each run starts one. */
+/**
+ * The worker entry point of a `PureThread`. It loads only the module with the pure functions, to keep each run's startup fast.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Answer, Question } from './pure.ts';
 

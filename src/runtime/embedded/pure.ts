@@ -1,7 +1,7 @@
 /**
- * Pure functions on a thread of their own, so that judging a large change never holds up a host's loop. Whoever assembles a runtime
- * owns a module whose exports are the functions; here is only the way to it and back.
- * A thread that dies fails what was asked of it as retryable, and the next question starts another.
+ * Runs pure, CPU-heavy functions on a worker thread, so that work such as screening a large change never blocks a host's event
+ * loop. The caller supplies a module that exports the functions. If the thread dies, pending calls fail as retryable, and the
+ * next call starts a new thread.
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
@@ -19,7 +19,7 @@ export type Answer =
   | { readonly id: number; readonly ok: true; readonly value: unknown }
   | { readonly id: number; readonly ok: false; readonly detail: string };
 
-const QUESTIONS_MAX = 1024; // waiting at once; a run asks one or two for each attempt
+const QUESTIONS_MAX = 1024; // pending calls; a run makes one or two per attempt
 
 export class PureThread {
   readonly #functions: URL;
@@ -27,12 +27,12 @@ export class PureThread {
   #worker: Worker | null = null;
   #next = 0;
 
-  /** The thread starts with the first question, or with `start`. */
+  /** The thread starts on the first call to `run` or `start`. */
   constructor(functions: URL) {
     this.#functions = functions;
   }
 
-  /** `payload` and the value must be structured-cloneable. Rejects with `ActivityError`: not retryable when the function threw. */
+  /** `payload` and the result must be structured-cloneable. Rejects with `ActivityError`, not retryable if the function threw. */
   run(name: string, payload: unknown): Promise<unknown> {
     if (this.#waiting.size >= QUESTIONS_MAX) {
       return Promise.reject(
@@ -46,7 +46,7 @@ export class PureThread {
     });
   }
 
-  /** Loads the thread while there is something else to wait for: the first question would wait some 100 ms for it. */
+  /** Starts the thread early, which saves the first call about 100 ms. */
   start(): void {
     this.#thread();
   }
@@ -65,7 +65,7 @@ export class PureThread {
       env: { ...process.env, ...compileCache() },
       ...threadFlags(),
     });
-    worker.unref(); // an idle thread keeps no finished program alive
+    worker.unref(); // the thread must not keep the process alive
     worker.on('message', (answer: Answer) => {
       const waiting = this.#waiting.get(answer.id);
       this.#waiting.delete(answer.id);

@@ -1,7 +1,7 @@
 /**
- * The Cedar engine (cedar-wasm), for what happens while policies are written and checked: parsing, validation against the
- * schema, Cedar's JSON form, and the reference answer that the compiled policies are held to. Loaded on first use: it takes some
- * 50 ms and 20 MB, and deciding needs none of it. Never asked on the way of a message.
+ * Wraps the Cedar engine (cedar-wasm) for authoring and checking policies: parsing, schema validation, conversion to Cedar's JSON
+ * form, and reference decisions against which Skein's compiled policies are tested. Runtime decisions never use it. It is loaded
+ * on first use, which costs about 50 ms and 20 MB.
  */
 import { createRequire } from 'node:module';
 import type * as Cedar from '@cedar-policy/cedar-wasm/nodejs';
@@ -12,7 +12,7 @@ export interface CedarProblem {
   readonly policy: string;
   readonly message: string;
   readonly help: string | null;
-  /** 1-based, where the engine says where. */
+  /** 1-based, or null if the engine reports no location. */
   readonly line: number | null;
 }
 
@@ -27,7 +27,7 @@ export type ParsedPolicies =
   | { readonly ok: true; readonly policies: readonly CedarPolicy[] }
   | { readonly ok: false; readonly problems: readonly CedarProblem[] };
 
-/** A request in Cedar's JSON form. Longs only within 2^53. */
+/** A request in Cedar's JSON form. Longs must be within ±2^53. */
 export interface CedarRequest {
   readonly principal: { readonly type: string; readonly id: string };
   readonly action: { readonly type: string; readonly id: string };
@@ -43,23 +43,23 @@ export type CedarAnswer =
       readonly reasons: readonly string[];
       readonly errors: readonly { readonly policy: string; readonly message: string }[];
     }
-  /** The request itself was refused: a float, an entity that is there twice, a context that the schema does not allow. */
+  /** The request was invalid, for example because of a float, a duplicate entity or a context that violates the schema. */
   | { readonly ok: false; readonly message: string };
 
 export interface CedarEngine {
   readonly version: string;
   parse(text: string): ParsedPolicies;
-  /** Strict validation against a schema as text or in JSON form; what it finds refuses the set, warnings included. */
+  /** Validates strictly against a schema, given as text or JSON. Warnings count as problems too. */
   validate(policies: readonly CedarPolicy[], schema: string | object): readonly CedarProblem[];
-  /** Cedar's JSON form of a schema, or why there is none. */
+  /** Converts a schema to Cedar's JSON form, or returns its problems. */
   schemaJson(
     schema: string,
   ): { readonly ok: true; readonly json: unknown } | { readonly ok: false; readonly problems: readonly CedarProblem[] };
-  /** Why Cedar would refuse these entities under a schema in its JSON form; empty if it accepts them. */
+  /** Validates entities against a schema in JSON form. Returns an empty array if they are valid. */
   checkEntities(entities: unknown, schema: unknown): readonly CedarProblem[];
   /**
-   * Prepares a set once; the answer to many requests is then some 100 us each. With a schema (in Cedar's JSON form) the engine
-   * reads entities and context by their declared types, and takes the actions from it.
+   * Preparses a policy set and returns a function that decides a request in about 100 us. With a schema in JSON form, the engine
+   * reads entities and context by their declared types and takes the actions from the schema.
    */
   reference(policies: readonly CedarPolicy[], schema?: unknown): (request: CedarRequest) => CedarAnswer;
 }
@@ -112,7 +112,7 @@ function create(cedar: typeof Cedar): CedarEngine {
 }
 
 function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
-  // A field of that name is lost where the engine builds JavaScript objects; the policy would then mean something else.
+  // The engine loses a field of this name when it builds JavaScript objects, which would change the policy's meaning.
   if (text.includes('__proto__')) return failed('*', '__proto__ cannot be named in a policy');
   const parsed = cedar.checkParsePolicySet({ staticPolicies: text });
   if (parsed.type === 'failure') return { ok: false, problems: problemsOf(parsed.errors, text) };
@@ -131,7 +131,7 @@ function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
   return { ok: true, policies };
 }
 
-/** The policies of a text in its order (the engine sorts them by id: policy10 before policy2), or what is wrong. */
+/** Splits a text into policies in source order (the engine sorts policy10 before policy2). Returns a string on error. */
 function partsOf(cedar: typeof Cedar, text: string): readonly string[] | string {
   const parts = cedar.policySetTextToParts(text);
   if (parts.type === 'failure') return parts.errors.map((each) => each.message).join('; ');

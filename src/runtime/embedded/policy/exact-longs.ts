@@ -1,8 +1,8 @@
 /**
- * Longs beyond 2^53 on their way through JSON. Cedar's JSON form gives a long as a JSON number, which JavaScript rounds, so a
- * policy would compare with another number than its author wrote. Before the text is turned into JSON every such literal is
- * replaced by a call that carries its digits, and afterwards the call by `{ Long: digits }`. The mark is chosen so that it does
- * not occur in the text; strings and comments are left alone.
+ * Preserves integer literals beyond 2^53 when a Cedar policy is converted to JSON. JavaScript would round them, so the policy
+ * would compare against a different number. `markLongs` replaces each such literal with a `decimal(...)` call that carries its
+ * digits behind a unique marker. After the conversion, `unmarkLongs` replaces the call with `{ Long: digits }`. Strings and
+ * comments are left unchanged.
  */
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|\/\/[^\n]*|[A-Za-z_][A-Za-z0-9_]*|[0-9]+/gs;
@@ -24,7 +24,7 @@ export function markLongs(text: string): Marked {
   };
 }
 
-/** The JSON form of a marked text, with the digits where they belong. */
+/** Restores the marked literals in the JSON form of a policy. */
 export function unmarkLongs(json: unknown, mark: string): unknown {
   if (Array.isArray(json)) return json.map((each: unknown) => unmarkLongs(each, mark));
   if (typeof json !== 'object' || json === null) return json;

@@ -1,7 +1,7 @@
 /**
- * Policies as files. What people write stands in one folder: `*.cedar`, `schema.cedarschema`, guardrail packs `*.toml`,
- * `entities.json`, `reviewers.json`, cases in `tests/*.json` and contracts in `contracts/*.json`. What is in force stands in
- * `.skein/policy`: each set under its hash, and the last decisions. Owns names, bounds and durability; knows nothing of their meaning.
+ * Reads and stores policy files without interpreting them. Authors keep the sources in one folder: `*.cedar`,
+ * `schema.cedarschema`, guardrail packs (`*.toml`), `entities.json`, `reviewers.json`, `tests/*.json` and `contracts/*.json`.
+ * Skein keeps each policy set under its hash in `.skein/policy`, together with a log of recent decisions.
  */
 import { createPublicKey, sign, verify } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -13,32 +13,32 @@ import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
 import { lockFile } from '../file-lock.ts';
 
-/** Of every stored set, proposal, capability and decision. One without a `format` has version 1. */
+/** The format version of stored sets, proposals, capabilities and decisions. Data without a `format` has version 1. */
 const FORMAT = 1;
-const FILE_BYTES_MAX = 4 << 20; // a policy file of 4 MB is a mistake, or an attack
+const FILE_BYTES_MAX = 4 << 20; // a larger policy file is a mistake or an attack
 const FILES_MAX = 1_000;
-const CAPABILITIES_MAX = 10_000; // each is checked when a gate opens, some 50 us for a link
-const DECISION_CHARS_MAX = 65_536; // an order has some 500; the text of a task may have thousands
-const DECISIONS_BYTES_MAX = 16 << 20; // some 20,000 decisions; then the older half goes
+const CAPABILITIES_MAX = 10_000; // each is verified when a policy gate opens, at about 50 us per chain link
+const DECISION_CHARS_MAX = 65_536; // a typical message needs about 500, and a task's text may need thousands
+const DECISIONS_BYTES_MAX = 16 << 20; // about 20,000 decisions; beyond it, the older half is dropped
 
-/** What a killed rewrite leaves, in this release or an earlier one. */
+/** Temporary files left by an interrupted rewrite, in this release or an earlier one. */
 const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
-const USUAL_MAX = 16; // of them meanwhile: the file holds those of half a minute then, not of two seconds
-/** Decisions that are not in their file yet, by its path: hosts of one process may share a home. */
+const USUAL_MAX = 16; // routine decisions per 20 ms batch, so under load the log spans 30 s rather than 2 s
+/** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
 const waiting = new Map<string, string[]>();
 
-/** Several files as one text. */
+/** Several files concatenated into one text. */
 export interface Written {
   readonly text: string;
-  /** `desk.cedar:3`, for a line of the whole. */
+  /** Maps a line of the combined text to its source, such as `desk.cedar:3`. */
   readonly at: (line: number) => string;
 }
 
 export interface PolicySources {
   readonly cedar: Written;
-  /** The `.cedar` files that hold nothing but comments. */
+  /** The `.cedar` files that contain only comments. */
   readonly empty: readonly string[];
   readonly schema: Written;
   readonly packs: readonly { readonly file: string; readonly toml: unknown }[];
@@ -106,7 +106,7 @@ function list(folder: string): readonly string[] | null {
   return existsSync(folder) ? readdirSync(folder).toSorted() : null;
 }
 
-/** Dates become their day; a time of day has no place in a pack. */
+/** Parses a guardrail pack. TOML dates become `YYYY-MM-DD` strings, because packs do not use times of day. */
 async function toml(file: string, text: string, problems: string[]): Promise<unknown> {
   const { parse, TomlDate, TomlError } = await import('smol-toml');
   const plain = (value: unknown): unknown => {
@@ -142,13 +142,17 @@ function readVersioned(text: string, path: string): unknown {
   return value;
 }
 
-/** The files of `policy` in a home. Sets and proposals are JSON that the caller gives meaning to; what is in force its ledger says. */
+/**
+ * The `policy` folder of a state directory. Sets and proposals are opaque JSON. The policy ledger records which set is active.
+ */
 export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
   readonly #keeps: boolean;
 
-  /** `<repository>/.skein`; `keeps` false: what is decided on is secret, and is not written down for later. */
+  /**
+   * Takes the state directory. The second argument is false if decision inputs are secret, and decisions are then not recorded.
+   */
   constructor(home: string, keeps = true) {
     this.home = home;
     this.#keeps = keeps;
@@ -160,12 +164,12 @@ export class PolicyFiles {
     return /^[0-9a-f]{64}$/.test(hash) && existsSync(path) ? readVersioned(readFileSync(path, 'utf8'), path) : null;
   }
 
-  /** Never changes a set that is there. */
+  /** Stores a set under its content hash, so an existing set never changes. */
   putSet(hash: string, set: unknown): void {
     this.#write(join('sets', `${hash}.json`), versioned(set));
   }
 
-  /** What a host would say and nobody reviewed, for those who do; answers where. */
+  /** Saves a contract that a host wants to send but that has not been reviewed. Returns the file's path, for the reviewers. */
   putUnreviewed(type: string, contract: unknown): string {
     const name = join('unreviewed', `${type}.json`);
     this.#write(name, `${JSON.stringify(contract, null, 2)}\n`);
@@ -181,7 +185,7 @@ export class PolicyFiles {
     this.#write(join('proposals', `${hash}.json`), versioned(proposal));
   }
 
-  /** What cannot be read is left out: a capability that is not there permits nothing. */
+  /** Returns the stored capabilities. Skipping unreadable ones is safe, because a missing capability grants nothing. */
   capabilities(): readonly unknown[] {
     const folder = join(this.#folder, 'capabilities');
     if (!existsSync(folder)) return [];
@@ -208,18 +212,18 @@ export class PolicyFiles {
     return new Map(names.filter(isShared).map((name) => [name, readFileSync(join(this.#folder, name), 'utf8')]));
   }
 
-  /** Stores what `shared` returned in another state directory. */
+  /** Stores a file that `shared` returned in another state directory. */
   putShared(name: string, text: string): void {
     if (!isShared(name)) throw new SkeinError('invalid-data', `"${name}" is not the name of a stored policy file`);
     this.#write(name, text);
   }
 
-  /** How many are kept. */
+  /** The number of recorded decisions. */
   get decided(): number {
     return this.#lines('decisions.jsonl').length;
   }
 
-  /** The newest `max` of the first `upTo`, oldest first. A line that was cut off by a crash is left out. */
+  /** Returns the newest `max` of the first `upTo` decisions, oldest first. Skips a line truncated by a crash. */
   decisions(max: number, upTo?: number): readonly unknown[] {
     return this.#lines('decisions.jsonl')
       .slice(0, upTo)
@@ -235,9 +239,10 @@ export class PolicyFiles {
   }
 
   /**
-   * Left out where it is too large to be kept, so that what is kept can be decided again. In the file within 20 ms: an effect that waited for
-   * a line of its own would be slower by half, and what a crash takes of them proves nothing that the ledger does not. `isUsual`: one of many that are alike, of which
-   * a flood would push out everything else.
+   * Records a decision so that it can be replayed against other policies. An oversized one is skipped, since a truncated one
+   * could not be replayed. Writes are batched for 20 ms: waiting for each would slow an effect by half, and the ledger has
+   * whatever a crash loses. The second argument marks a routine decision. Those are sampled, so that a flood cannot displace the
+   * rest.
    */
   recordDecision(decision: unknown, isUsual = false): void {
     const lines = waiting.get(this.#decisions);
@@ -251,26 +256,26 @@ export class PolicyFiles {
       try {
         this.#writeDecisions();
       } catch {
-        // a full disk: whoever commits says so, and nothing that holds depends on these
+        // Probably a full disk, which the next commit reports. No guarantee depends on this log.
       }
     }, DECISIONS_WAIT_MS);
   }
 
-  /** Removes the recorded decisions about a run's work, whose inputs hold its tasks and replies. */
+  /** Removes the recorded decisions about a run's work, whose inputs contain its tasks and replies. */
   forgetDecisions(run: string): void {
-    const own = `"run":${JSON.stringify(run)}`; // inside a JSON string, the quotes would be escaped
+    const own = `"run":${JSON.stringify(run)}`; // cannot match inside a JSON string, where quotes are escaped
     this.removeDecisions((line) => line.includes('"name":"work.') && line.includes(own));
   }
 
-  /** `isChosen` gets each decision as JSON text. */
+  /** Removes the decisions that the predicate selects. It receives each one as JSON text. */
   removeDecisions(isChosen: (line: string) => boolean): void {
     this.#writeDecisions();
     this.#rewriteDecisions(isChosen);
   }
 
   /**
-   * Removes the decisions from before a time, whose inputs hold messages. Those about a run's work go with their run. With the id of
-   * a `host`, the decisions of other hosts stay.
+   * Removes decisions older than `before`, because their inputs contain messages. Decisions about a run's work are kept until the
+   * run is removed. If `host` is given, other hosts' decisions are kept too.
    */
   expireDecisions(before: number, host?: string): void {
     this.removeDecisions((line) => !(line.includes('"name":"work.') && line.includes('"run":')) && isExpired(line, before, host));
@@ -280,12 +285,12 @@ export class PolicyFiles {
     const path = this.#decisions;
     const added = waiting.get(path);
     waiting.delete(path);
-    if (added === undefined || !existsSync(this.#folder)) return; // a temporary home is gone with its host
+    if (added === undefined || !existsSync(this.#folder)) return; // a temporary state directory is removed with its host
     if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX) this.#rewriteDecisions((_, share) => share < 0.5);
     appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
   }
 
-  /** Under a lock, because a process that read the log before an erasure would otherwise write the erased lines back. */
+  /** Rewrites the log under a lock. Otherwise a process that read it before an erasure could write the erased lines back. */
   #rewriteDecisions(isRemoved: (line: string, shareBefore: number) => boolean): void {
     if (!existsSync(this.#folder)) return;
     const path = this.#decisions;
@@ -322,7 +327,7 @@ export class PolicyFiles {
       : [];
   }
 
-  /** Whole or not at all. */
+  /** Writes a file atomically. */
   #write(name: string, text: string): void {
     const path = join(this.#folder, name);
     makeHome(this.home);
@@ -338,7 +343,7 @@ export interface ReviewerKey {
   sign(bytes: Uint8Array): string;
 }
 
-/** Of a PEM file with a public or a private key, hex; null where there is none. */
+/** Returns the public key in hex from a PEM file with a public or private Ed25519 key, or null if it has none. */
 export function readPublicKey(path: string): string | null {
   try {
     const key = createPublicKey(readFileSync(path));
@@ -349,9 +354,9 @@ export function readPublicKey(path: string): string | null {
   }
 }
 
-const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex'); // RFC 8410: what stands before the 32 bytes of a public key
+const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex'); // the DER prefix of a raw public key (RFC 8410)
 
-/** In words why there is none. */
+/** Returns the key, or a message that explains why it cannot be read. */
 export function readReviewerKey(path: string): ReviewerKey | string {
   try {
     const key = openPersonalKey(path);
@@ -363,7 +368,7 @@ export function readReviewerKey(path: string): ReviewerKey | string {
   }
 }
 
-/** Ed25519 of reviewers. Never throws. */
+/** Verifies a reviewer's Ed25519 signature. Never throws. */
 export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (publicKey.length !== 32 || signature.length !== 64) return false;
   try {
@@ -374,7 +379,7 @@ export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature
   }
 }
 
-/** A memory has no retention of its own, so its decisions expire with any host, as do those that name none. */
+/** Decisions that name no host, or only a memory's host, expire with any host, because they have no retention of their own. */
 function isExpired(line: string, before: number, host: string | undefined): boolean {
   try {
     const {
@@ -385,6 +390,6 @@ function isExpired(line: string, before: number, host: string | undefined): bool
     const hosts = [principal, resource].flatMap((address) => /^host:(?!memory\/)[^/]+\/([^/]+)/.exec(address)?.[1] ?? []);
     return at < before && (host === undefined || hosts.length === 0 || hosts.includes(host));
   } catch {
-    return true; // a crash has cut it short
+    return true; // truncated by a crash
   }
 }
