@@ -1,6 +1,7 @@
 /**
- * Finds records of one host through SQLite in RAM: a table by key and an FTS5 index over their texts. It is fed by what the host
- * committed and nothing else. Writes are only noted; whoever asks pays for indexing what changed since, each record once.
+ * Implements the `Query` port, which searches one host's records, with an in-memory SQLite database: a table of records and an
+ * FTS5 index over their strings. It is fed only by the host's commits. Writes are buffered and indexed lazily by the next query,
+ * so a record that changed many times is indexed once.
  */
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import type { Json } from '../../core/kernel/index.ts';
@@ -14,11 +15,11 @@ import {
 } from '../../core/ports/index.ts';
 
 const LIMIT_MAX = 1000;
-const FILTERS_MAX = 16; // each is a term of one statement
-const WORDS_MAX = 64; // of a text asked for
-const NAMED_MAX = 1000; // places or marks of one question
-const NOTED_MAX = 20_000; // changes that wait to be indexed: 20 MB of small records, half a second of work
-const WEIGHED_MAX = 2000; // records that are compared by how well they fit: 2 ms
+const FILTERS_MAX = 16; // each becomes a condition in one SQL statement
+const WORDS_MAX = 64; // in the search text
+const NAMED_MAX = 1000; // `places` or `marks` in one query
+const NOTED_MAX = 20_000; // buffered changes: about 20 MB of small records, or half a second of indexing
+const WEIGHED_MAX = 2000; // records ranked by relevance per query, which takes about 2 ms
 
 const SCHEMA = `
   CREATE TABLE record (
@@ -55,7 +56,9 @@ export class SqliteQuery implements Query {
     this.#insertWords = prepare('INSERT INTO words (rowid, texts) VALUES (?, ?)');
   }
 
-  /** What a host committed, in its order; `loaded`: it is all there is. */
+  /**
+   * Buffers committed writes in order. If `loaded` is true, they are the complete state and replace everything indexed so far.
+   */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
       this.#noted.clear();
@@ -116,7 +119,10 @@ export class SqliteQuery implements Query {
     return { records, cursor: rows.length > limit ? records.at(-1)!.key : null };
   }
 
-  /** Weighing costs a microsecond or two a record, so only words that few records have are weighed; the others find by time. */
+  /**
+   * Returns the most relevant records. Ranking costs 1 to 2 us per record, so only matches of rare words are ranked. Matches of
+   * common words follow, newest first.
+   */
   #best(
     words: readonly string[],
     conditions: readonly string[],
@@ -135,7 +141,7 @@ export class SqliteQuery implements Query {
       return { word, n };
     });
     for (const { word, n } of counted.toSorted((a, b) => a.n - b.n)) if (n > 0 && (left -= n) >= 0) rare.push(word);
-    // Values are read of those alone that are answered.
+    // Select ids first, so that values are read only for the records that are returned.
     const first = (order: string, some: readonly string[]): QueryAnswer['records'] =>
       this.#database
         .prepare(
@@ -198,7 +204,7 @@ function readOf(row: unknown): QueryAnswer['records'][number] {
   return { key, version, value: JSON.parse(value) as Json };
 }
 
-/** Words of a person's text as FTS5 reads them, each quoted, so that nothing in it is an operator. */
+/** Splits a user's text into FTS5 terms. Each is quoted, so that no input is interpreted as an operator. */
 function wordsOf(text: string): readonly string[] {
   const words = new Set([...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, begins]) => `"${word}"${begins}`));
   if (words.size > WORDS_MAX) throw new QueryError('invalid', `the query has ${words.size} words, the limit is ${WORDS_MAX}`);

@@ -1,7 +1,8 @@
 /**
- * The register of one machine: a small SQLite file that all processes of a realm share. A turn's swaps are one transaction
- * (`BEGIN IMMEDIATE`, synced), taken without waiting for the lock: a process whose competitor holds it goes on with its work and
- * tries again. Deleted keys stay as tombstones, so that watchers hear of them and no revision is given twice.
+ * The coordination store (`Register`) for one machine: compare-and-swap values in a small SQLite file that all processes of a
+ * realm share. The swaps of one event loop turn form one synced transaction. If another process has the lock, the batch is
+ * retried later instead of blocking the loop. Deleted keys remain as tombstones, so that watchers see the deletion and no
+ * revision is reused.
  */
 import { statSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
@@ -13,13 +14,13 @@ import { joinInterval } from './shared-interval.ts';
 import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg"
-const KEYS_MAX = 262_144; // eight for each agent of a mesh of 30,000
-const PENDING_MAX = 4096; // a turn's worth of a whole mesh; beyond it a caller is told to come again
-const BATCH_MAX = 256; // swaps under one lock: about 3 ms
-const LOCK_WAIT_MS = 5000; // the longest that another process may sync, and a good deal more
+const KEYS_MAX = 262_144; // eight per agent in a mesh of 30,000
+const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
+const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms
+const LOCK_WAIT_MS = 5000; // far longer than another process takes to sync
 const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
-const LOOK_MS = 50; // how late a change of another process is seen
+const LOOK_MS = 50; // the longest delay before another process's change is seen
 const SQLITE_FULL = 13;
 const FORMAT = 1;
 
@@ -30,7 +31,7 @@ export interface SqliteRegisterOptions {
 
 interface Pending {
   readonly isSwap: boolean;
-  /** Inside the transaction; answers what to call once it is committed. */
+  /** Runs inside the transaction. Returns the callback to invoke after the commit. */
   readonly run: () => () => void;
   readonly fail: (error: RegisterError) => void;
 }
@@ -128,12 +129,12 @@ export class SqliteRegister implements Register {
     };
   }
 
-  /** Tells watchers now what would reach them within 50 ms: for who was just referred to a change of another process. */
+  /** Notifies watchers of changes now, instead of at the next poll. Use it when another process has just mentioned its change. */
   refresh(): void {
     for (const watcher of this.#watchers) this.#look(watcher);
   }
 
-  /** What is still waiting is answered `unavailable`. */
+  /** Closes the store. Pending operations fail as `unavailable`. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -187,7 +188,9 @@ export class SqliteRegister implements Register {
     for (const answer of answers) answer();
   }
 
-  /** Another process holds the lock: nothing of the batch took place. */
+  /**
+   * Schedules a retry of the batch if another process has the lock. Returns false for other errors, or after waiting too long.
+   */
   #tryAgain(cause: unknown): boolean {
     if (codeOf(cause) !== SQLITE_BUSY) return false;
     const now = performance.now();
@@ -204,20 +207,22 @@ export class SqliteRegister implements Register {
     return { key, value: row['value'] as string, revision: Number(row['revision']) };
   }
 
-  /** Counted seldom, because counting reads the whole table: the bound is kept within 256 keys for each process. */
+  /**
+   * Whether another key fits. Counting scans the table, so it runs once per 256 new keys, by which each process may overshoot.
+   */
   #hasRoom(): boolean {
     this.#created += 1;
     if (this.#created % 256 !== 1) return true;
     const count = this.#database.prepare('SELECT count(*) AS keys FROM entry');
     if (Number(count.get()!['keys']) < KEYS_MAX) return true;
-    // The newest tombstone keeps the count of revisions; the older ones were told long ago.
+    // Keep the newest row, which carries the revision counter. Watchers saw the older tombstones long ago.
     this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
     const room = Number(count.get()!['keys']) < KEYS_MAX;
     if (!room) this.#created = 0;
     return room;
   }
 
-  /** For all open registers of one file in this thread: one query tells them which keys have changed. */
+  /** Returns the poll function for all stores on this file in this thread. One query finds the changed keys for all of them. */
   #poller(registers: ReadonlySet<SqliteRegister>): () => void {
     let seen = Number(this.#next.get()!['revision']) - 1;
     return () => {
@@ -226,7 +231,7 @@ export class SqliteRegister implements Register {
       try {
         changed = oldest!.#changedKeys.all(seen) as unknown as typeof changed;
       } catch {
-        return; // locked for the moment, by a recovery of the file
+        return; // temporarily locked while SQLite recovers the file
       }
       seen = changed.at(-1)?.revision ?? seen;
       for (const register of registers) {
@@ -248,7 +253,7 @@ export class SqliteRegister implements Register {
     try {
       rows = this.#changes.all(this.#realm, watcher.seen, prefix, prefix) as unknown as readonly RegisterChange[];
     } catch {
-      this.#hasMissed = true; // locked for the moment, by a recovery of the file: it looks again
+      this.#hasMissed = true; // temporarily locked while SQLite recovers the file; the next poll retries
       return;
     }
     for (const { key, value, revision } of rows) {

@@ -1,4 +1,4 @@
-/** How long whoever answered wants to be left alone: `retry-after-ms`, or `retry-after` in seconds or as a date; null = it did not say. */
+/** Returns the delay that a response asks for, from `retry-after-ms` or `retry-after` (seconds or a date), or null if none. */
 export function retryAfterMs(headers: Readonly<Record<string, string | string[] | undefined>>): number | null {
   const ms = Number(headers['retry-after-ms'] ?? Number.NaN);
   if (ms >= 0) return ms;

@@ -1,20 +1,25 @@
-/** Periodic housekeeping on one timer for each period, so that many idle hosts wake their process no more often than one does. */
+/**
+ * Shares one timer among all periodic tasks with the same period, so that many idle hosts wake the process no more often than
+ * one.
+ */
 
 interface Group {
   readonly members: Set<unknown>;
   readonly stop: () => void;
 }
 
-/** By `setInterval` first: a test runner that fakes timers replaces it, and a timer of one clock never fires on another. */
+/** Keyed by the `setInterval` function, because tests with fake timers replace it and must not share groups with real timers. */
 const groups = new WeakMap<object, Map<string, Group>>();
 
-/** The first call comes after at most `ms`. Does not keep the process alive. Returns the function that ends it. */
+/**
+ * Calls `run` every `ms`, the first time after at most `ms`. Does not keep the process alive. Returns a function that cancels.
+ */
 export function sharedInterval(ms: number, run: () => void): () => void {
   const member = (): void => run();
   return joinInterval(`every ${ms}`, ms, member, (members) => () => members.forEach((each) => each()));
 }
 
-/** Joins the group named `key`, which has one timer while it has members. `makeTick` is called for its first member. */
+/** Joins the group named `key`, which has one timer while it has members. `makeTick` is called once, for the first member. */
 export function joinInterval<M>(
   key: string,
   ms: number,

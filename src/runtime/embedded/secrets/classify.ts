@@ -1,8 +1,8 @@
-/** Decides, by name and value, which passed variables hold secrets and which hold settings such as a region or a model name. */
+/** Decides, by name and value, which environment variables contain secrets to mask, as opposed to settings such as a region. */
 import { existsSync } from 'node:fs';
 
 export interface Secret {
-  /** The variable that holds it. */
+  /** The name of the environment variable. */
   readonly name: string;
   /** The variable's value or a part of it, such as the password of a URL. */
   readonly value: string;
@@ -13,10 +13,10 @@ const LENGTH_MIN = 6;
 const TOKEN_LENGTH_MIN = 16;
 const SECRET_NAME =
   /(?:^|_)(?:KEYS?|PASS|PW|PWD|CREDS?|AUTH|AUTHORIZATION|BEARER|COOKIES?|PRIVATE|DSN|PAT|JWT|SALT|SIG|SIGNATURE|WEBHOOK|HEADERS?)(?:$|_)|SECRET|PASSW(?:OR)?D|PASSPHRASE|CREDENTIAL|(?:API|ACCESS|PRIVATE|LICENSE|MASTER)KEY|TOKEN(?:$|_)/;
-/** The last word of a name that describes a secret without holding it, or that holds a setting. */
+/** Name endings that mark a setting, or a description of a secret (such as its file) rather than the secret itself. */
 const SETTING_NAME =
   /(?:^|_)(?:FILE|PATH|DIR|HOME|SOCK|TTL|MS|TIMEOUT|TYPE|MODE|METHOD|NAME|USER|USERNAME|EMAIL|URL|URI|ENDPOINT|BASE|HOST|DOMAIN|PORT|PROXY|REGION|LOCATION|MODEL|DEPLOYMENT|PROJECT|PROFILE|ENV|VERSION|SHA|COMMIT|REF|BRANCH|TAG|ARN|BUCKET|(?<!KEY_|SESSION_|SECRET_)ID)$|(?:^|_)(?:PUBLIC|PUBLISHABLE)_KEY$/;
-/** What people set where a local service wants a key but ignores it, and what switches are set to. */
+/** Dummy keys for local services that ignore them, and common values of switches. */
 const PLACEHOLDER =
   /^(?:password|secret|postgres|changeme|example|testing|default|ollama|lm-?studio|unused|not[-_]?needed|placeholder|enabled|disabled|required|optional|\d{1,7})$/i;
 export const KNOWN_TOKEN: RegExp =
@@ -34,7 +34,7 @@ export function secretsIn(names: Iterable<string>, env: Readonly<Record<string, 
 function secretParts(name: string, value: string): string[] {
   const parts = embedded(value);
   if (!isSecret(name, value)) return parts;
-  // Programs print a key file line by line, and a list of keys one by one.
+  // Mask the pieces too, because programs print a key file line by line and a list of keys one at a time.
   const pieces = value.split(/[\s,;"]+|\\n/).filter((piece) => isRandom(piece));
   return [value, ...parts, ...(/^[[{]/.test(value) ? [] : pieces)];
 }
@@ -51,14 +51,14 @@ function isSecret(name: string, value: string): boolean {
   return SECRET_NAME.test(words) || (!/^[.~]?\/|:\/\//.test(value) && isRandom(value));
 }
 
-/** One long word with several digits, or with letters that keep changing case. */
+/** Whether the value looks like a generated token: one long word with several digits or frequent changes of case. */
 function isRandom(value: string): boolean {
   if (value.length < TOKEN_LENGTH_MIN || !/^[\w+/=-]+$/.test(value)) return false;
   const count = (pattern: RegExp): number => value.match(pattern)?.length ?? 0;
   return count(/[a-z]/gi) > 0 && (count(/\d/g) >= 4 || count(/[a-z][A-Z]|\d[A-Za-z]/g) >= 4);
 }
 
-/** Secrets inside a URL, a connection string, a list of headers or JSON. */
+/** Finds secrets inside a URL, a connection string, a list of headers or JSON. */
 function embedded(value: string): string[] {
   const found: string[] = [];
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
@@ -66,7 +66,7 @@ function embedded(value: string): string[] {
       found.push(user);
     else if (password === undefined || password === '' || PLACEHOLDER.test(password)) continue;
     else if (password.length >= LENGTH_MIN) found.push(password, decoded(password));
-    else if (password !== user) found.push(`${user}:${password}@`); // too short to mask wherever it occurs
+    else if (password !== user) found.push(`${user}:${password}@`); // the password alone is too short to mask everywhere
   }
   for (const [, key, quoted, bare] of value.matchAll(
     /([\w-]{1,64})"?\s*[=:]\s*(?:"((?:[^"\\]|\\.)*)"|(?:(?:Bearer|Basic|Token) )?((?!\/\/)[^\s&;,"?]+))/g,

@@ -1,10 +1,10 @@
-/** Masks what leaves an activity: the output of its programs, its blobs, its result and its error. */
+/** Masks secrets in everything that leaves an activity: the output of its programs, its blobs, its result and its error. */
 import type { ActivityFunction } from '../activity.ts';
 import type { Blobs } from '../blobs.ts';
 import type { Exec, ExecResult } from '../exec.ts';
 import type { Masker } from './masker.ts';
 
-/** Fields that identify something to a later activity. Their values are the user's own words, or hashes. */
+/** Fields that are not masked, because later activities use them as identifiers. They contain user-chosen names or hashes. */
 const IDENTIFIERS: ReadonlySet<string> = new Set([
   'check',
   'unstable',
@@ -22,7 +22,7 @@ export function masked<P, R>(activity: ActivityFunction<P, R>, masker: Masker): 
       return await activity(payload, { ...io, exec: maskedExec(io.exec, masker), blobs: maskedBlobs(io.blobs, masker) });
     } catch (error) {
       if (!(error instanceof Error)) throw new Error(masker.text(String(error)), { cause: error });
-      // Changed in place, because its class tells the caller whether to retry.
+      // Modify the error in place, because its class tells the caller whether to retry.
       Object.defineProperties(error, {
         message: { value: masker.text(error.message), writable: true, configurable: true },
         stack: { value: masker.text(error.stack ?? ''), writable: true, configurable: true },
@@ -32,7 +32,7 @@ export function masked<P, R>(activity: ActivityFunction<P, R>, masker: Masker): 
   };
 }
 
-/** A copy of JSON data with every string masked. Keys are kept: verdicts are compared by the names of their tests. */
+/** Returns a copy of JSON data with its strings masked. Keys are kept, because check results are compared by test name. */
 export function maskedValue<T>(value: T, masker: Masker, key = ''): T {
   if (typeof value === 'string') return IDENTIFIERS.has(key) ? value : (masker.text(value) as T);
   if (Array.isArray(value)) return value.map((one: unknown) => maskedValue(one, masker, key)) as T;
@@ -40,7 +40,7 @@ export function maskedValue<T>(value: T, masker: Masker, key = ''): T {
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, maskedValue(one, masker, name)])) as T;
 }
 
-/** Skein's own git commands are left alone: their output is data, such as the content of a file. */
+/** Masks the output of programs. Skein's own git commands are exempt, because their output is data, such as a file's content. */
 export function maskedExec(exec: Exec, masker: Masker): Exec {
   return async (argv, options) => {
     if (options.plumbing === true) return exec(argv, options);
@@ -59,7 +59,7 @@ export function maskedExec(exec: Exec, masker: Masker): Exec {
   };
 }
 
-/** Of a long stream only the first and the last half are kept, and a program that was killed may have stopped mid-word. */
+/** Also masks partial secrets where the output was cut: in the middle if it was truncated, and at the end if it was killed. */
 function maskedOutput(bytes: Buffer, { truncated, ended }: ExecResult, keepBytes: number, masker: Masker): Buffer {
   const atEnd = ended !== 'exit';
   if (!truncated || bytes.length < keepBytes) return masker.part(bytes, { atStart: false, atEnd });
@@ -68,7 +68,7 @@ function maskedOutput(bytes: Buffer, { truncated, ended }: ExecResult, keepBytes
   return Buffer.concat([head, masker.part(bytes.subarray(half), { atStart: true, atEnd })]);
 }
 
-/** Covers what programs write to files, such as JUnit reports, and secrets that colour codes had split. */
+/** Masks stored blobs. This covers files that programs write, such as JUnit reports, and secrets that colour codes had split. */
 function maskedBlobs(blobs: Blobs, masker: Masker): Blobs {
   return {
     get: (ref) => blobs.get(ref),
@@ -81,7 +81,7 @@ function maskedBlobs(blobs: Blobs, masker: Masker): Blobs {
   };
 }
 
-/** Null for any other text. */
+/** Masks a JSON list of check results, keeping its identifiers. Returns null for any other text. */
 function maskedVerdicts(text: string, masker: Masker): string | null {
   try {
     return text.startsWith('[{"') && text.includes('"check":') ? JSON.stringify(maskedValue(JSON.parse(text), masker)) : null;

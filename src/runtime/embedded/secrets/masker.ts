@@ -1,25 +1,25 @@
-/** Finds secrets in text and bytes, as they are and in the encodings that programs commonly print, and replaces them. */
+/** Finds and replaces secrets in text and bytes, both verbatim and in common encodings (JSON, URL, base64 and UTF-16). */
 import type { Secret } from './classify.ts';
 
 /** Shorter than any secret, so that masked text stays within the bounds of its field. Valid inside a JSON string. */
 export const MASK = '***';
 /** A shorter piece of base64 would match unrelated data. */
 const ENCODED_MIN = 8;
-/** Of the start or end of a secret where output was cut off. Less reveals nothing. */
+/** The shortest partial secret that is masked where output was cut off. Fewer characters reveal nothing. */
 const FRAGMENT_MIN = 4;
 const BASE64_LINE = 76;
-/** The engine refuses an expression with a much longer literal, so a longer form is matched in pieces. */
+/** V8 rejects a regular expression with a much longer literal, so longer strings are matched in pieces. */
 const FORM_MAX = 8_192;
 
 export interface MaskedStream {
-  /** Passes the chunk on, except an end that could be the start of a secret. */
+  /** Forwards the masked chunk, holding back any suffix that could be the start of a secret. */
   push(chunk: Buffer): void;
   end(): void;
 }
 
-/** Bytes are handled as Latin-1 strings, one character a byte, so that one regular expression serves any content. */
+/** Bytes are handled as Latin-1 strings, one character per byte, so that one regular expression works on any content. */
 export class Masker {
-  /** The name of the variable, by each form of its secret as bytes. */
+  /** Maps each encoding of a secret, as Latin-1 bytes, to the name of its variable. */
   readonly #names = new Map<string, string>();
   readonly #inBytes: RegExp;
   readonly #inText: RegExp;
@@ -41,19 +41,19 @@ export class Masker {
     return text.replace(this.#inText, MASK);
   }
 
-  /** Returns the same buffer when it holds no secret. */
+  /** Returns the same buffer if it contains no secret. */
   bytes(bytes: Buffer): Buffer {
     const text = bytes.toString('latin1');
     const masked = text.replace(this.#inBytes, MASK);
     return masked === text ? bytes : Buffer.from(masked, 'latin1');
   }
 
-  /** The name of the variable, once for each occurrence of a secret. */
+  /** Returns the variable's name for each occurrence of a secret. */
   find(bytes: Buffer): string[] {
     return Array.from(bytes.toString('latin1').matchAll(this.#inBytes), ([form]) => this.#names.get(form)!);
   }
 
-  /** Masks a part of a stream, including what is left of a secret at an edge where the stream was cut. */
+  /** Masks a part of a stream, including a partial secret at an edge where the stream was cut. */
   part(bytes: Buffer, cut: { readonly atStart: boolean; readonly atEnd: boolean }): Buffer {
     let text = bytes.toString('latin1').replace(this.#inBytes, MASK);
     const lead = cut.atStart ? this.#leadingFragment(text) : 0;
@@ -83,7 +83,7 @@ export class Masker {
     };
   }
 
-  /** Where the longest end of `text` begins that more text could complete to a secret; its length if there is none. */
+  /** Returns the index of the longest suffix of `text` that is a prefix of a secret, or the length of `text` if there is none. */
   #openFrom(text: string): number {
     let from = text.length;
     for (const form of this.#names.keys()) {
@@ -95,7 +95,7 @@ export class Masker {
     return from;
   }
 
-  /** The length of the longest start of `text` that is the end of a secret. */
+  /** Returns the length of the longest prefix of `text` that is a suffix of a secret. */
   #leadingFragment(text: string): number {
     let longest = 0;
     for (const form of this.#names.keys()) {
@@ -115,8 +115,8 @@ function formsOf(value: string): string[] {
     json,
     escaped(json), // JSON within JSON: a tool's result in an agent's event stream
     json.replaceAll('/', '\\/'),
-    json.replace(/[\u0080-\uffff]/g, unicode), // Python
-    json.replace(/[<>&]/g, unicode), // Go
+    json.replace(/[\u0080-\uffff]/g, unicode), // as Python escapes it
+    json.replace(/[<>&]/g, unicode), // as Go escapes it
     url,
     url.replaceAll('%2F', '/'),
     url.replace(/%[0-9A-F]{2}/g, (code) => code.toLowerCase()),
@@ -125,7 +125,7 @@ function formsOf(value: string): string[] {
   ];
 }
 
-/** Base64 depends on the offset modulo 3. Each form holds the characters that the secret alone determines. */
+/** Base64 output depends on the offset modulo 3. For each offset, returns the characters that depend only on the secret. */
 function base64Forms(bytes: Buffer): string[] {
   const cores = [0, 1, 2].map((offset) =>
     Buffer.concat([Buffer.alloc(offset), bytes])
@@ -142,7 +142,7 @@ function inPieces(form: string): string[] {
   return Array.from({ length: Math.ceil(form.length / size) }, (_, i) => form.slice(i * size, (i + 1) * size));
 }
 
-/** The longest alternative is tried first. */
+/** Builds a pattern that matches any of the strings, trying the longest first. */
 function anyOf(forms: readonly string[]): RegExp {
   const sources = forms.toSorted((a, b) => b.length - a.length).map((form) => form.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   return new RegExp(sources.length === 0 ? '(?!)' : sources.join('|'), 'g');

@@ -1,13 +1,13 @@
-/** Compares signed checkpoints with the roots of a ledger as its entries are read, wherever they are stored. */
+/** Verifies signed checkpoints (a ledger's size and Merkle root) as the ledger's entries are read in order, from any storage. */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { MerkleRange } from '../../../core/structures/merkle.ts';
 
-/** A checkpoint whose signature is valid. */
+/** A checkpoint with a valid signature, whose root is still to be compared. `note` is its signed text. */
 export interface DueCheckpoint {
   readonly size: number;
   readonly root: Uint8Array;
   readonly note: string;
-  /** Such as `the saved checkpoint`. */
+  /** Its description in findings, such as `the saved checkpoint`. */
   readonly what: string;
   /** The key that signed it, if the ledger must name that key. */
   readonly key?: string;
@@ -29,7 +29,7 @@ export class CheckpointCheck {
     this.#report = report;
   }
 
-  /** Call it after each entry. `namedKey` is the signing key that the ledger names from here on. */
+  /** Call after each entry. `namedKey` is the signing key that the ledger declares at this point. */
   reached(range: MerkleRange, namedKey: string | null): void {
     while (this.#due[this.#next]?.size === range.size) {
       const { size, root, note, what, key } = this.#due[this.#next++]!;
@@ -41,7 +41,7 @@ export class CheckpointCheck {
     }
   }
 
-  /** Reports the checkpoints that sign more than the ledger holds. */
+  /** Reports checkpoints that cover more entries than the ledger contains. */
   finish(length: number): void {
     for (const { size, what } of this.#due.slice(this.#next))
       this.#report(length, 'truncated', `${what} signs ${size} entries, the log ends after ${length}`);

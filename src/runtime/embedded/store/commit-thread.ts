@@ -1,6 +1,7 @@
 /**
- * Entry of the commit thread: one message in, one transaction, one message out. While the disk syncs a transaction the next one is
- * written, and nothing is said before what it depends on is synced. It ends itself after the first failure.
+ * The worker thread that writes a store's commits to SQLite. Each request is a group of commits, written as one transaction and
+ * answered by one reply. The next transaction is written while the previous one is being synced, and no reply is sent before the
+ * data it depends on is durable. A store is closed after its first failure.
  *
  *   group 1  write ──▶ sync ──────▶ committed
  *   group 2            write ──▶    sync ──────▶ committed
@@ -13,14 +14,14 @@ import type { CommitThreadData, FromCommitThread, ToCommitThread } from './messa
 import type { SharedStore } from './commit-threads.ts';
 import { Partition } from './partition.ts';
 
-const WITNESS_MS = 10_000; // a tail that was cut is found up to here
+const WITNESS_MS = 10_000; // the witness detects a truncated ledger, except for entries newer than this
 
-// Without data this is the shared thread, which is sent a port for each store.
+// A thread started without data is the shared thread, which receives one port per store.
 if (workerData === null) parentPort!.on('message', (store: SharedStore) => serve(store.data, store.port));
 else serve(workerData as CommitThreadData, parentPort!);
 
 function serve(data: CommitThreadData, port: MessagePort): void {
-  /** What may be said once all that is written now is on the disk. */
+  /** Replies to send once everything written so far has been synced. */
   let unsaid: (() => void)[] = [];
   let isSyncing = false;
   let hasFailed = false;
@@ -35,7 +36,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     hasFailed = true;
     const { code, message } = storeError(data.path, error);
     say({ kind: 'failed', code, message });
-    port.removeAllListeners('message'); // the next group may be here already: it must not follow a gap
+    port.removeAllListeners('message'); // the next group may already be queued, and must not be written after a gap
     port.close();
   }
 
@@ -46,7 +47,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     say({ kind: 'opened', incarnation, ledgerLength });
     const witnessing = data.witness === null ? undefined : setInterval(() => partition.showWitness(), WITNESS_MS).unref();
     let isReleased = false;
-    // A shared thread outlives its stores, so it has to clean up after one that was dropped without closing.
+    // A shared thread outlives its stores, so it must clean up after one that was dropped without being closed.
     port.once('close', () => {
       clearInterval(witnessing);
       if (isReleased || hasFailed) return;
@@ -83,14 +84,14 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     }
   }
 
-  /** One step in each turn of the event loop, so that commits go on in between. */
+  /** Runs one step of history maintenance per event loop turn, so that commits continue in between. */
   function maintainSoon(partition: Partition): void {
     if (maintenance !== null || !partition.isHistoryDue) return;
     maintenance = setImmediate(() => {
       maintenance = null;
       if (isClosed || hasFailed) return;
       partition.maintainHistory();
-      if (!isSyncing && partition.isHistoryDue) sync(partition); // the write-ahead log is folded only with a sync
+      if (!isSyncing && partition.isHistoryDue) sync(partition); // the write-ahead log is checkpointed only during a sync
       maintainSoon(partition);
     });
   }
@@ -101,7 +102,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     isSyncing = true;
     partition.sync((error) => {
       isSyncing = false;
-      if (hasFailed || isClosed) return; // the next transaction did, and ended this
+      if (hasFailed || isClosed) return; // the store failed or was closed during the sync
       if (error !== null) {
         partition.close();
         return sayFailed(error);
@@ -111,7 +112,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     });
   }
 
-  /** Does not wait for the sync: the host releases nothing that depends on a commit before that commit is durable. */
+  /** Replies without waiting for the sync, because the host itself withholds output until the commit it depends on is durable. */
   function readRecords(partition: Partition, { call, queries }: ToCommitThread & { kind: 'records' }): void {
     try {
       say({ kind: 'records', call, answers: partition.read(queries) });

@@ -1,15 +1,17 @@
-/** Starts the commit thread of a store: a worker of its own, or a port on the one worker that the other stores of this thread share. */
+/**
+ * Starts the thread that writes a store's commits: either a dedicated worker, or a channel to a worker shared with other stores.
+ */
 import { EventEmitter } from 'node:events';
 import { extname } from 'node:path';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { compileCache } from '../compile-cache.ts';
 import type { CommitThreadData, ToCommitThread } from './messages.ts';
 
-const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 calls node:sqlite experimental, on the user's terminal
-// Compression buffers are freed only by a collection, which a large young generation puts off.
+const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 would print a warning that node:sqlite is experimental
+// Compression buffers are freed only by garbage collection, which a large young generation would delay.
 const LIMITS = { maxYoungGenerationSizeMb: 6 };
 
-/** What a store uses of a `Worker`. It emits `message`, `error` and `exit`. */
+/** The part of `Worker` that a store uses. It emits `message`, `error` and `exit`. */
 export interface CommitThread extends EventEmitter {
   postMessage(message: ToCommitThread, transfer: ArrayBuffer[]): void;
   terminate(): Promise<unknown>;

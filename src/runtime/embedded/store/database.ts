@@ -1,7 +1,7 @@
 /**
- * The tables of a store file and what SQLite's errors mean in our words. Everything is keyed by realm and host first.
- * `host` holds one row: who owns the file, which incarnation it is at, and where its ledger ends; the row is part of every
- * commit, so that a host which lost the file to another one cannot write, and a ledger that lost its tail is noticed.
+ * The schema of a SQLite store file, and the translation of SQLite errors to `StoreError`. Rows are keyed by realm and host
+ * first. The `host` table has one row, with the file's owner, its incarnation and the end of its ledger. Every commit updates
+ * that row, so a host that was replaced by another cannot write, and a truncated ledger is detected.
  */
 import { statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -12,16 +12,20 @@ import { HISTORY_TABLES } from './history-tables.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /**
- * Raised when the tables or their meaning change; a file with a higher number was written by a later version. 2 made the ledger a
- * Merkle log, 3 added activity results, and 4 added the history archive and keeps idempotency keys as cold records.
+ * The schema version. Increase it when the tables or their meaning change. Version 2 made the ledger a Merkle log, 3 added
+ * activity results, and 4 added the history archive and keeps idempotency keys as cold records (read by key instead of at
+ * startup).
  */
 export const LAYOUT: number = 4;
 const APPLICATION_ID = 0x536b6569; // "Skei"
 const RAISED_BY_TRIGGER = 1811;
-const BUSY_MS = 5000; // longer than any checkpoint; only openers and the owner ever write
+const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and hosts opening the file write
 
-/** `note`: a signed checkpoint. `journal`: by commit, and by what may be dropped first (0 is kept, 1 is the window); sequence 0 holds the records of the opening (0, or 2
- *  where they go with the window) and up to where the window was dropped (1). */
+/**
+ * Tables added in layout 2. `checkpoint.note` is a signed checkpoint. `journal` has rows per commit and class: class 0 is kept,
+ * and class 1 belongs to the window, the part of the journal that is dropped when it grows too large. Rows with sequence 0
+ * contain the records at opening (class 0, or 2 if they belong to the window) and how much of the window was dropped (class 1).
+ */
 export const ADDED_IN_2: string = `
 ${SEGMENT_TABLE}
 CREATE TABLE checkpoint (
@@ -35,7 +39,7 @@ CREATE TABLE journal (
 ) STRICT, WITHOUT ROWID;
 `;
 
-/** Long results of activities, each once, as the journal names them. */
+/** Added in layout 3: long activity results, stored once under the hash by which the journal refers to them. */
 export const ADDED_IN_3: string = `
 CREATE TABLE result (hash BLOB PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 `;
@@ -73,13 +77,13 @@ export interface HostRow {
   readonly ledger_root: Uint8Array;
 }
 
-/** 16 MiB between two times that the log is folded into the file: a group of ledger entries fills two, and each time is a sync more. */
+/** Checkpoint the WAL every 16 MiB. Each checkpoint costs an extra sync, and the default would run one for most large commits. */
 const WAL_PAGES = 4096;
 
-/** Opens for writing: WAL, every commit synced to the disk (on macOS through its write cache too). */
+/** Opens a store for writing, in WAL mode, with every commit synced (on macOS, through the disk's write cache too). */
 export function openForWriting(path: string): DatabaseSync {
   const database = new DatabaseSync(path, { timeout: BUSY_MS });
-  // Lets pruning shrink the file. It can only be chosen before the first page is written.
+  // Lets pruning shrink the file. It can be set only before the first page is written.
   if (database.prepare('PRAGMA page_count').get()!['page_count'] === 0) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
   database.exec(`
     PRAGMA journal_mode = WAL;
@@ -91,7 +95,7 @@ export function openForWriting(path: string): DatabaseSync {
   return database;
 }
 
-/** Inside a transaction: makes the tables of a new file, brings an older one up to date, refuses one that this version cannot read. */
+/** Creates the tables of a new file or migrates an older one, and throws for a newer one. Call it inside a transaction. */
 export function prepareTables(database: DatabaseSync, path: string, migrate: Migrate): void {
   const layout = layoutOf(database, path);
   if (layout === 0) database.exec(TABLES);
@@ -102,7 +106,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
   }
 }
 
-/** 0 for a new file. Throws for anything that is not a store this version can read. */
+/** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */
 export function layoutOf(database: DatabaseSync, path: string): number {
   const layout = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
   const application = Number(database.prepare('PRAGMA application_id').get()!['application_id']);
@@ -118,10 +122,10 @@ export function layoutOf(database: DatabaseSync, path: string): number {
   return layout;
 }
 
-/** Rooms and tables, where not everything is wanted. */
+/** A selection of tables, each named by its actor and table name. */
 export type Tables = readonly (readonly [room: string, table: string])[];
 
-/** Sorted by room, table and key in code units; SQLite's own order is by bytes, which differs above the basic plane. */
+/** Reads records, sorted by actor, table and key in UTF-16 order. SQLite's byte order differs outside the basic plane. */
 export function readRecords(
   database: DatabaseSync,
   realm: string,
@@ -145,13 +149,13 @@ function compareCodeUnits(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** SQLite's primary result codes that have a meaning of their own here. */
+/** The SQLite primary result codes that get their own error. */
 const BUSY = 5;
 const IO_ERROR = 10;
 const CORRUPT = 11;
 const FULL = 13;
 const NOT_A_DATABASE = 26;
-const FREE_BYTES_MIN = 1024 * 1024; // below it an I/O error is a full disk: shared memory reports it as one
+const FREE_BYTES_MIN = 1024 * 1024; // below this, an I/O error means a full disk, which WAL shared memory reports that way
 
 export function storeError(path: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;

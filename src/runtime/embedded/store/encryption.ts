@@ -1,7 +1,8 @@
 /**
- * Encryption at rest of an embedded fleet. `store.key` beside the store holds its data key, wrapped by a master key. Every reader finds
- * that file by the path of the store, and sees plain text through temporary views that have the names of the tables. Writers seal what
- * they store, and name the tables as `main.record`. What was stored before the key existed is read as it is.
+ * Encryption at rest for an embedded fleet. The file `store.key` beside the store contains its data key, wrapped by a master key.
+ * Readers locate that file from the store's path, and see plaintext through temporary views that shadow the tables. Writers
+ * encrypt ("seal") values themselves, and address the real tables as `main.record` and so on. Data stored before the key existed
+ * is read unchanged.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -26,14 +27,14 @@ const VIEWS = `
 
 interface KeyFile {
   readonly format: number;
-  /** Where the master key was last. It holds no secret. */
+  /** Where the master key was last found, such as `env:NAME`. It is not secret. */
   readonly source: string;
   readonly wrapped: string;
-  /** What was stored before the key existed is not encrypted yet. */
+  /** True while data stored before the key existed is still unencrypted. */
   readonly hasPlainText?: boolean;
 }
 
-/** By the wrapped key. */
+/** Cache of data keys, by their wrapped form. */
 const opened = new Map<string, DataKey>();
 const ofDatabase = new WeakMap<DatabaseSync, DataKey>();
 
@@ -46,7 +47,7 @@ export class DataKey {
     this.#key = new StreamKey(bytes);
   }
 
-  /** A secret for another part of the fleet. */
+  /** Derives a secret for another purpose from this key. */
   derive(purpose: string): string {
     return createHmac('sha256', this.#bytes).update(purpose).digest('hex');
   }
@@ -59,7 +60,7 @@ export class DataKey {
     return TEXT_MARK + this.seal(typeof plain === 'string' ? Buffer.from(plain) : plain).toString('base64');
   }
 
-  /** What was changed stays as it is, and so matches no hash. */
+  /** Decrypts bytes. Plaintext passes through, and so does tampered ciphertext, which then fails its hash check. */
   open(stored: Uint8Array): Buffer {
     const bytes = bufferOf(stored);
     const isSealed = BYTES_MARK.equals(bytes.subarray(0, BYTES_MARK.length));
@@ -105,7 +106,9 @@ function writeKeyFile(directory: string, file: KeyFile): void {
   syncPathSync(directory);
 }
 
-/** The key of a host's directory, or null if that is not encrypted. Throws `StoreError` if no master key fits. */
+/**
+ * Returns the data key of a host's directory, or null if it is not encrypted. Throws `StoreError` if no master key unwraps it.
+ */
 export function dataKeyOf(directory: string): DataKey | null {
   const file = readKeyFile(directory);
   if (file === null) return null;
@@ -122,7 +125,7 @@ export function dataKeyOf(directory: string): DataKey | null {
   throw new StoreError('failed', `${what}: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
 }
 
-/** Lets a connection to the store at `path` read plain text. Its tables must exist. Other databases are left alone. */
+/** Creates the decrypting views on a connection, if `path` is an encrypted store. The store's tables must already exist. */
 export function decryptReads(database: DatabaseSync, path: string): void {
   const key = basename(path) === 'store.db' ? dataKeyOf(dirname(path)) : null;
   if (key === null) return;
@@ -137,12 +140,12 @@ export function decryptReads(database: DatabaseSync, path: string): void {
   database.exec(VIEWS);
 }
 
-/** The form in which this connection stores bytes. */
+/** Encrypts bytes for storage if this connection's store is encrypted. */
 export function sealedFor(database: DatabaseSync, plain: Uint8Array): Uint8Array {
   return ofDatabase.get(database)?.seal(plain) ?? plain;
 }
 
-/** The same for a column of text. */
+/** Like `sealedFor`, for a text column. */
 export function sealedTextFor<T extends Uint8Array | string>(database: DatabaseSync, plain: T): T | string {
   return ofDatabase.get(database)?.sealText(plain) ?? plain;
 }

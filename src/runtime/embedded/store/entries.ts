@@ -1,11 +1,13 @@
-/** The entries of a stored ledger, whole, for those who read it as a story: the replay and fork of a run. Proves nothing itself. */
+/** Reads the entries of a stored ledger, for example to replay or fork a run. It does not verify them. */
 import type { DatabaseSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
 import { type HostRow, layoutOf } from './database.ts';
 import { readingOf, type StoreReading, withSnapshot } from './reading.ts';
 import { Segments, storedEntries } from './segment.ts';
 
-/** All entries that are not pruned, in order and in memory: for runs, meshes and policies. Throws `StoreError`. */
+/**
+ * Loads all unpruned entries into memory, in order. Suits the small ledgers of runs, meshes and policies. Throws `StoreError`.
+ */
 export function readEntries(path: string): readonly LedgerEntry[] {
   return withSnapshot(path, (database) => entriesIn(database, path));
 }
@@ -24,7 +26,7 @@ export function readEntryRange(
   });
 }
 
-/** Both as of one commit, also beside a host that is at work. Throws like `readEntries`. */
+/** Reads the records and the entries from one snapshot, which is consistent even while a host writes. Throws `StoreError`. */
 export function readWithEntries(path: string): StoreReading & { readonly entries: readonly LedgerEntry[] } {
   return withSnapshot(path, (database) => ({ ...readingOf(database, path), entries: entriesIn(database, path) }));
 }

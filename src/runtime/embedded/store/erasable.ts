@@ -1,4 +1,7 @@
-/** What erasing or exporting a user needs of a store, and its form for SQLite. Reads go page by page, so a running host goes on. */
+/**
+ * The store operations needed to erase or export a user's data, and their SQLite implementation. Reads are paged, so a running
+ * host is not blocked.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -36,23 +39,25 @@ export interface ErasableStore {
   readonly cipher: StoreCipher | null;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<readonly StoredWrite[]>;
-  /** All rows in order. */
+  /** Yields all journal rows in order. */
   journal(): AsyncIterable<readonly JournalRow[]>;
-  /** The ledger entries whose bodies `mayMatch`, which may be asked about several bodies at once. */
+  /** Yields the ledger entries whose bodies pass `mayMatch`, which may be called with several bodies concatenated. */
   entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
-  /** Call it after `journal`, once the ledger records these parts. It can be repeated. */
+  /**
+   * Erases inputs and writes from the journal. Call it after `journal`, once the ledger records the erasure. It is idempotent.
+   */
   eraseParts(parts: ErasedParts): Promise<void>;
   /** Removes these messages from the search index. Call it after `eraseParts`, or they would be indexed again. */
   unindex(ids: readonly string[]): Promise<void>;
-  /** Deletes those of these blobs that nothing refers to and that were not stored again since then, and abandoned ones. */
+  /** Deletes abandoned blobs, and those in `erased` that are unreferenced and were not stored again after `since`. */
   sweepBlobs(erased: readonly string[], since: number): Promise<void>;
-  /** Resolves when no file of the store holds what was deleted. */
+  /** Resolves once the deleted data is gone from all of the store's files. */
   scrub(): Promise<void>;
 }
 
-/** `store` has the file at `path` open. */
+/** `store` must be the open store for the file at `path`. */
 export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
-  /** By group of blocks: its last row. */
+  /** The position of the last row in each group of archived journal blocks. */
   const ends = new Map<number, Position>();
   return {
     cipher: null,
@@ -89,7 +94,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
     },
     unindex: (ids) => changeSearchFile(path, (tables) => tables.erase(ids)),
     async sweepBlobs(names, since) {
-      // Nothing will refer to a blob that an earlier process stored and did not commit.
+      // A blob that an earlier process stored without committing can never be referenced.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
       if (existsSync(join(dirname(path), 'blobs')))
         await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
@@ -114,7 +119,7 @@ function entriesFrom(
   return { found, next: null };
 }
 
-/** The recent rows come first, because the commit thread moves rows only from them into blocks. */
+/** Rewrites recent rows before archived blocks. The commit thread only moves rows from recent to archived, so none is missed. */
 async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: ReadonlyMap<number, Position>): Promise<void> {
   const chosen = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
   const erase = (row: JournalRow): JournalRow | null => {

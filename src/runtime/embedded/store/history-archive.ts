@@ -1,4 +1,7 @@
-/** Moves the oldest rows of `segment` and `journal` into indexed blocks, and bounds the journal's window. All inside a transaction. */
+/**
+ * Moves the oldest rows of the `segment` (ledger) and `journal` tables into compressed, indexed blocks. It also trims the
+ * journal's window: the inputs that are kept only up to a size limit. Call every function inside a transaction.
+ */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
 import { sealedFor } from './encryption.ts';
@@ -15,7 +18,7 @@ import {
 } from './journal-rows.ts';
 import { packSegments, type SegmentRow } from './segment-blocks.ts';
 
-/** A block ends with the first row beyond these sizes. A lookup decompresses whole blocks, and a proof about twenty of the ledger's. */
+/** A block ends with the first row beyond these sizes. Blocks are decompressed whole, about twenty of them for a ledger proof. */
 export const JOURNAL_BYTES_MAX: number = 2 * 1024 * 1024;
 const LEDGER_BYTES_MAX = 1024 * 1024;
 
@@ -25,14 +28,14 @@ export interface Owner {
 }
 
 export interface Archived {
-  /** The bytes that left the two tables. */
+  /** The bytes removed from the two tables. */
   readonly bytes: number;
   readonly windowBytes: number;
-  /** Whether rows may be left. */
+  /** True if more rows may be waiting. */
   readonly more: boolean;
 }
 
-/** Does nothing while the rows have fewer than `bytesMin` together. */
+/** Archives one block's worth of rows from each table. Does nothing if they total fewer than `bytesMin` bytes. */
 export function archiveRows(database: DatabaseSync, { realm, host }: Owner, bytesMin: number): Archived {
   const journal: JournalRow[] = [];
   let journalBytes = 0;
@@ -84,7 +87,7 @@ export function archivedWindowBytes(database: DatabaseSync): number {
   return Number(database.prepare(sql).get(WINDOW_BLOCK)!['bytes']);
 }
 
-/** Replaces the oldest block of the window with a note of what it held. Returns the bytes that it had, or 0 if there is none. */
+/** Replaces the oldest window block with a marker of the dropped range. Returns its former size, or 0 if there is none. */
 export function dropOldestWindow(database: DatabaseSync): number {
   const oldest = database
     .prepare('SELECT id, bytes FROM archive WHERE kind = ? AND live > 0 ORDER BY first LIMIT 1')
@@ -115,13 +118,14 @@ function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): vo
   for (const { headers, bodies } of rows) {
     addEntryKeys(headers, bodies, keys);
     const bytes = bufferOf(headers);
+    // An entry's time is in bytes 18 to 23 of its header.
     for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) times.add(bytes.readUIntBE(at + 18, 6));
   }
   const count = rows.reduce((sum, row) => sum + row.count, 0);
   addBlock(database, { kind: LEDGER_BLOCK, first: rows[0]!.first, count, times, keys }, packSegments(rows));
 }
 
-/** Returns its size before compression. */
+/** Returns the block's uncompressed size. */
 function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly JournalRow[]): number {
   if (rows.length === 0) return 0;
   const keys = new Set<string>();
@@ -135,7 +139,7 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
         times.add(input.at);
       }
     } catch {
-      // A damaged row is archived as it is, without keys; whoever reads it reports it.
+      // A damaged row is archived unchanged and unindexed. It is reported when it is read.
     }
   }
   const packed = packJournalBlock(rows);

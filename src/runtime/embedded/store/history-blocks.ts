@@ -1,6 +1,6 @@
 /**
- * The format of a block: rows of the ledger or journal, byte for byte, in one Zstandard frame (RFC 8878). Rows are compressed
- * together because a payload repeats across commits far more than within one.
+ * The format of an archive block: ledger or journal rows, byte for byte, in one Zstandard frame (RFC 8878). Rows are compressed
+ * together because payloads repeat far more across commits than within one.
  *
  *   row   3 f64 numbers, u8 count of cells, then for each cell its u32 length and its bytes; little endian
  */
@@ -9,7 +9,7 @@ import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { StoreError } from '../../../core/ports/store.ts';
 import { openedFor } from './encryption.ts';
 
-/** Values of `archive.kind`. */
+/** Values of `archive.kind`. A window block has the journal rows that are kept only up to a size limit. */
 export const LEDGER_BLOCK = 0;
 export const JOURNAL_BLOCK = 1;
 export const WINDOW_BLOCK = 2;
@@ -17,7 +17,7 @@ export const WINDOW_BLOCK = 2;
 const ROW_HEAD_BYTES = 25;
 const CHUNK_BYTES = 256 * 1024;
 const WHOLE_BYTES_MAX = 16 << 20;
-// Levels 1 and 2 miss the repeats of large state from one commit to the next.
+// Compression levels 1 and 2 miss large state that repeats from one commit to the next.
 const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 };
 
 export interface BlockRow {
@@ -52,7 +52,7 @@ export function packBlock(rows: readonly BlockRow[]): PackedBlock {
 export function readBlock(database: DatabaseSync, id: number): readonly BlockRow[] {
   const found = database.prepare('SELECT bytes, data FROM archive WHERE id = ?').get(id);
   if (found === undefined) return [];
-  // A block that fits one chunk is not copied a second time.
+  // Decompress into a single chunk where possible, which avoids a second copy.
   const chunkSize = Math.min(Math.max(Number(found['bytes']) || 0, 0) + constants.Z_MIN_CHUNK, WHOLE_BYTES_MAX);
   try {
     return unpack(zstdDecompressSync(openedFor(database, found['data'] as Uint8Array), { chunkSize }));
@@ -68,12 +68,12 @@ export class DamagedBlockError extends StoreError {
   }
 }
 
-/** False for a store of an earlier layout that no host has opened since. */
+/** False for a store with an older layout that has not been migrated yet. */
 export function hasArchive(database: DatabaseSync): boolean {
   return database.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'archive'`).get() !== undefined;
 }
 
-/** The time before which history was pruned, or 0. */
+/** Returns the time before which history was pruned, or 0. */
 export function prunedBefore(database: DatabaseSync): number {
   return hasArchive(database) ? Number(database.prepare('SELECT cutoff FROM pruning').get()?.['cutoff'] ?? 0) : 0;
 }

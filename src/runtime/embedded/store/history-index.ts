@@ -1,7 +1,8 @@
 /**
- * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the blocks that mention them. A B-tree row
- * for each random key would dirty a page for each key. Instead a block adds one row of hashes, and every 64 such rows are
- * redistributed over 256 buckets. A lookup reads one bucket and the recent rows. Hashes collide, so callers check what they find.
+ * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the archive blocks that mention them. A
+ * B-tree row per random key would dirty one page per key. Instead, each block adds one row of (hash, block id) pairs, and every
+ * 64 such rows are redistributed over 256 buckets. A lookup reads one bucket and the recent rows. Hashes can collide, so callers
+ * must check the results.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { canonicalJson } from '../../../core/kernel/index.ts';
@@ -17,7 +18,7 @@ const PAIR_BYTES = 8;
 const ID_CHARS = 32;
 const NO_ID = '0'.repeat(ID_CHARS);
 
-/** Adds every run of exactly 32 hexadecimal digits. */
+/** Adds every id in the text, meaning every run of exactly 32 hexadecimal digits, to `keys`. */
 export function addIds(text: string, keys: Set<string>): void {
   for (const run of text.match(/[0-9a-f]{32,}/g) ?? []) if (run.length === ID_CHARS) keys.add(run);
 }
@@ -32,16 +33,17 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
   } else if ('key' in input) addIds(input.key, keys);
 }
 
-/** The result of a call or a signal from another partition ends a wait here, and nothing else in that commit names the message. */
+/** A call result or a signal from another partition ends a message's wait, and nothing else in that commit names the message. */
 function addTransferKeys(data: unknown, keys: Set<string>): void {
   const { transfers = [] } = data as { readonly transfers?: readonly Readonly<Record<string, unknown>>[] };
   for (const { is, key, id } of transfers) if (is === 'ended' || is === 'signal') addIds(String(key ?? id), keys);
 }
 
-/** Takes the header and body of one entry, or those of many, concatenated. */
+/** Adds the keys of ledger entries. Takes the header and body of one entry, or those of many, concatenated. */
 export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, keys: Set<string>): void {
   const bytes = bufferOf(headers);
   for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) {
+    // Bytes 56 to 71 of a header are the id of the entry's cause.
     const causation = bytes.toString('hex', at + 56, at + 72);
     if (causation !== NO_ID) keys.add(causation);
   }
@@ -51,12 +53,12 @@ export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, key
   for (const letter of text.match(/"letter":"[^"\\]*(?:\\.[^"\\]*)*"/g) ?? []) keys.add(letter);
 }
 
-/** The key of the entries about a dead letter. It is also how they spell it. */
+/** Returns the index key for entries about a dead letter, which is the JSON fragment that appears in their bodies. */
 export function letterKey(letter: string): string {
   return `"letter":${canonicalJson(letter)}`;
 }
 
-/** Inside a transaction. */
+/** Adds a block's keys to the index. Call it inside a transaction. */
 export function indexBlock(database: DatabaseSync, block: number, keys: ReadonlySet<string>): void {
   if (keys.size === 0) return;
   const pairs = Buffer.allocUnsafe(keys.size * PAIR_BYTES);
@@ -72,7 +74,7 @@ export function indexBlock(database: DatabaseSync, block: number, keys: Readonly
   for (const [bucket, numbers] of buckets.entries()) if (numbers.length > 0) insert.run(bucket, block, encode(numbers));
 }
 
-/** The ids of the blocks that may mention one of the keys, in ascending order. */
+/** Returns the ids of the blocks that may mention one of the keys, in ascending order. */
 export function blocksWith(database: DatabaseSync, keys: Iterable<string>): readonly number[] {
   const hashes = new Set(Array.from(keys, hashOf));
   const blocks = new Set<number>();
@@ -81,7 +83,7 @@ export function blocksWith(database: DatabaseSync, keys: Iterable<string>): read
   return [...blocks].toSorted((a, b) => a - b);
 }
 
-/** Inside a transaction: removes the blocks that hold nothing any more from a batch of rows. Returns where to go on, or null. */
+/** Removes pruned blocks from one batch of index rows, inside a transaction. Returns the rowid to continue after, or null. */
 export function dropDeadPairs(database: DatabaseSync, after: number): number | null {
   const rows = database
     .prepare('SELECT rowid AS row, pairs FROM archive_index WHERE rowid > ? ORDER BY rowid LIMIT 512')
@@ -122,7 +124,7 @@ function encode(numbers: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** FNV-1a over UTF-16 code units, with the high half folded into the bits that choose a bucket. It is part of the stored format. */
+/** FNV-1a over UTF-16 code units, with the high half folded into the bucket bits. It is part of the stored format. */
 export function hashOf(key: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);

@@ -1,6 +1,7 @@
 /**
- * Maintains a store's history on the commit thread, in short transactions between commits: compresses recent rows into blocks, bounds
- * the journal's window, and carries out a recorded pruning. Every step leaves a sound store, so none has to wait for the disk.
+ * Maintains a store's history on the commit thread, in short transactions between commits. It compresses recent rows into archive
+ * blocks, trims the journal's window (the inputs kept only up to a size limit), and applies a pruning that the ledger has
+ * recorded. Every step leaves the store consistent, so none needs a sync.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { fromUtf8 } from '../../../core/kernel/index.ts';
@@ -11,22 +12,24 @@ import { parsePruneRecord } from './prune-record.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
 export const WINDOW_BYTES_MAX: number = 256 * 1024 * 1024;
-const LOOK_EVERY_BYTES = 1024 * 1024; // committed bytes; a step then holds up commits for a few milliseconds
+const LOOK_EVERY_BYTES = 1024 * 1024; // committed bytes between steps, so a step delays commits by a few milliseconds
 const BLOCK_BYTES_MIN = 512 * 1024; // smaller blocks compress worse
 
 export class HistoryKeeper {
   readonly #database: DatabaseSync;
   readonly #owner: Owner & { readonly instance: string };
   readonly #windowBytesMax: number;
-  /** Starts at the threshold, because an earlier opening may have left rows. */
+  /**
+   * Bytes committed since the last step. It starts at the threshold, because an earlier session may have left rows to archive.
+   */
   #written = LOOK_EVERY_BYTES;
-  /** Null until it is needed. */
+  /** The size of the archived window. Null until it is needed. */
   #windowBytes: number | null = null;
   #hasResults: boolean;
   #pruning: Pruning | null;
-  /** Set for a pruning, which works on blocks only. */
+  /** Set when all rows must be archived, because pruning works only on blocks. */
   #archivesAll: boolean;
-  /** After a failed step, until the next commit. */
+  /** Set after a failed step, until enough new data has been committed. */
   #isPaused = false;
 
   constructor(database: DatabaseSync, owner: Owner & { readonly instance: string }, windowBytesMax: number = WINDOW_BYTES_MAX) {
@@ -43,13 +46,13 @@ export class HistoryKeeper {
     return this.#written >= LOOK_EVERY_BYTES || this.#archivesAll || this.#isWindowFull || this.#pruning !== null;
   }
 
-  /** After each commit. */
+  /** Call after each commit. */
   wrote(bytes: number): void {
     this.#written += bytes;
     if (this.#written >= LOOK_EVERY_BYTES) this.#isPaused = false;
   }
 
-  /** Inside the transaction that appends an entry of kind `erasure`. A pruning that is unfinished is replaced. */
+  /** Call inside the transaction that appends an `erasure` entry. If it records a pruning, that replaces any unfinished one. */
   notePruning(body: Uint8Array, index: number): void {
     const record = parsePruneRecord(body, index);
     if (record === null) return;
@@ -61,7 +64,7 @@ export class HistoryKeeper {
     this.#isPaused = false;
   }
 
-  /** A step that fails, on a full disk for example, is rolled back and tried again later. It never stops the host. */
+  /** Runs one step. If it fails, for example on a full disk, it is rolled back and retried later. It never stops the host. */
   step(log: Pick<WriteAheadLog, 'wrote' | 'empty'>): void {
     const before = { archivesAll: this.#archivesAll, hasResults: this.#hasResults, wasPruning: this.#pruning !== null };
     try {
@@ -83,9 +86,9 @@ export class HistoryKeeper {
     this.#pruning = null;
     this.#windowBytes = null;
     try {
-      log.empty(); // the file shrinks only when the log is folded into it
+      log.empty(); // the file shrinks only when the write-ahead log is checkpointed
     } catch {
-      // a reader holds on to the log, which is folded later
+      // A reader is using the write-ahead log, so it is checkpointed later.
     }
   }
 
@@ -93,7 +96,7 @@ export class HistoryKeeper {
     return (this.#windowBytes ?? 0) > this.#windowBytesMax;
   }
 
-  /** Returns about how many bytes it wrote. */
+  /** Does the most urgent piece of work, and returns roughly how many bytes it wrote. */
   #work(): number {
     if (this.#written >= LOOK_EVERY_BYTES || this.#archivesAll) return this.#archive();
     if (!this.#isWindowFull) return this.#pruning?.step() ?? 0;
@@ -108,7 +111,7 @@ export class HistoryKeeper {
       this.#windowBytes = this.#windowBytes === null ? archivedWindowBytes(this.#database) : this.#windowBytes + windowBytes;
     this.#written = more ? LOOK_EVERY_BYTES : 0;
     if (!more && this.#archivesAll) {
-      if (this.#hasResults) this.#database.exec('DELETE FROM result'); // they are all in blocks now
+      if (this.#hasResults) this.#database.exec('DELETE FROM result'); // all results are now inlined in blocks
       this.#hasResults = false;
       this.#archivesAll = false;
     }
