@@ -1,4 +1,7 @@
-/** Finds the inputs and ledger entries that mention a key: in the blocks that the index names, and in the rows that are in no block yet. */
+/**
+ * Finds the journaled inputs and ledger entries that mention a key, such as a message id. It searches the archive blocks that the
+ * index points to, and the recent rows that are not archived yet.
+ */
 import type { DatabaseSync } from 'node:sqlite';
 import { isId } from '../../../core/kernel/index.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
@@ -21,7 +24,7 @@ export interface MentionsOptions {
   readonly withWrites?: boolean;
 }
 
-/** `after` is the id of the last block that was searched. The last page includes the recent rows, from the same snapshot. */
+/** Returns one page. `after` is the id of the last block searched. The last page adds the recent rows, from the same snapshot. */
 export function findMentions(
   database: DatabaseSync,
   layout: number,
@@ -45,7 +48,7 @@ export function findMentions(
   return { inputs: inputs.flat(), entries: entries.flat(), cursor: isLast ? null : String(blocks[BLOCKS_PER_PAGE - 1]) };
 }
 
-/** Oldest first. */
+/** Returns the ledger entries that mention `key`, oldest first. */
 export function entriesMentioning(database: DatabaseSync, key: string): readonly LedgerEntry[] {
   const keys = new Set([key]);
   const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => isLedgerBlock(database, id)) : [];
@@ -66,7 +69,7 @@ export function inputsIn(
   options: MentionsOptions = {},
   cipher?: StoreCipher | null,
 ): PlacedInput[] {
-  // An id is written as it is, and searching for a few is much cheaper than parsing.
+  // Ids appear verbatim in the JSON, and searching for a few is much cheaper than parsing.
   const ids = keys.size <= TEXT_SEARCH_KEYS_MAX && [...keys].every(isId) ? [...keys] : null;
   const found: PlacedInput[] = [];
   for (const row of rows) {
@@ -90,12 +93,12 @@ export function inputsIn(
   return found;
 }
 
-/** All that the commit of an input wrote, if it was found `withWrites`. A cluster's values may be encrypted. */
+/** Returns the writes of the input's commit, if it was found with `withWrites`. In a cluster the values may be encrypted. */
 export function writesOf(input: PlacedInput): readonly RecordWrite[] {
   return 'row' in input ? unpackWrites(journalRowOf(input).writes) : [];
 }
 
-/** Of an input that was found `withWrites`. */
+/** Returns the journal row of an input that was found with `withWrites`. */
 export function journalRowOf(input: PlacedInput): JournalRow {
   return (input as PlacedInput & { readonly row: JournalRow }).row;
 }

@@ -1,13 +1,13 @@
 /** The tables that store layout 4 adds for history: compressed blocks of the ledger and journal, their index, and the last pruning. */
 
 /**
- * `archive`: `kind` is 0 for the ledger, 1 for the journal and 2 for its window. A ledger block holds `count` entries from `first`,
- * of which `live` are not pruned. The journal and window blocks of the same commits share `first`.
- * `bytes` is the size before compression. `data` comes last, so that the rest is read without it.
- * `archive_index`: pairs of a key's hash and a block id. `last` is the highest id in `pairs`.
- * `pruning`: the body of the newest ledger entry that records a pruning, the last block that it was applied to, and the
- * latest cutoff of any pruning.
- * `ledger_name`: what the witness will call this ledger.
+ * - `archive`: `kind` is 0 for the ledger, 1 for the journal and 2 for the journal's window (inputs kept only up to a size
+ * limit). A ledger block has `count` entries from `first`, of which `live` are not pruned. The journal and window blocks of the
+ * same commits share `first`. `bytes` is the uncompressed size. `data` is the last column, so the others can be read without it.
+ * - `archive_index`: pairs of a key's hash and a block id. `last` is the highest id in `pairs`.
+ * - `pruning`: the body of the newest ledger entry that records a pruning, the last block that it was applied to, and the latest
+ * cutoff of any pruning.
+ * - `ledger_name`: the name under which this ledger is registered with the witness.
  */
 export const HISTORY_TABLES: string = `
 CREATE TABLE archive (

@@ -1,4 +1,7 @@
-/** The `History` port for a store file. Each call reads one snapshot, also beside a live host, and holds nothing between calls. */
+/**
+ * The `History` port for a SQLite store. Each call reads one snapshot, so it is safe beside a running host, and no lock is kept
+ * between calls.
+ */
 import { extname } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { Worker } from 'node:worker_threads';
@@ -17,7 +20,7 @@ import { withSnapshot } from './reading.ts';
 
 const PAGE_BYTES = 2 * 1024 * 1024;
 
-/** `group` is the last pair of journal blocks that was read. */
+/** A position in the journal. `group` identifies the last pair of archived journal and window blocks that was read. */
 export type Cursor = Position & { readonly group: number };
 
 export class SqliteHistory implements History {
@@ -75,12 +78,14 @@ export class SqliteHistory implements History {
   }
 }
 
-/** Calls a method of `History` as a promise. */
+/** Adapts a callback-style method of `History` to a promise. */
 export function fromHistory<T>(call: (done: HistoryDone<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => call((error, value) => (error === null ? resolve(value as T) : reject(error))));
 }
 
-/** Work that reads much of a store runs on a thread of its own, so that a live host is not held up. Rejects with `StoreError`. */
+/**
+ * Runs a request that scans much of a store on its own thread, so that a running host is not blocked. Rejects with `StoreError`.
+ */
 export function onPruneThread<T>(request: PruneRequest, signal?: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
@@ -104,7 +109,7 @@ export function onPruneThread<T>(request: PruneRequest, signal?: AbortSignal): P
   });
 }
 
-/** Rows move into blocks between two pages, so a page always goes on after the position of the last one. */
+/** Returns the next page of journal rows. Rows may be archived between pages, so the cursor always includes the last position. */
 export function rowsAfter(
   database: DatabaseSync,
   { from, to }: { readonly from: number; readonly to: number },
@@ -130,6 +135,7 @@ export function rowsAfter(
   return { rows, next: group === null && bytes < PAGE_BYTES ? null : after };
 }
 
+/** Groups journal rows into commits, each with its decoded inputs and writes. */
 export function commitsOf(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {
   const commits: JournalRow[][] = [];
   for (const row of rows) {

@@ -1,7 +1,7 @@
 /**
- * The key that signs a store's checkpoints, or a witness's, kept beside the file: `host.key` (the seed, for its owner only) and `host.pub` (one
- * public key a line, also those of earlier seeds). Whoever can read the seed can sign another history: what shows that is a
- * checkpoint that was kept elsewhere.
+ * The key that signs the checkpoints of a store or a witness. It is kept beside the database: `host.key` has the seed, readable
+ * only by its owner, and `host.pub` has one public key per line, including those of earlier seeds. Anyone who can read the seed
+ * can sign a rewritten history, which only a checkpoint saved elsewhere can reveal.
  */
 import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from 'node:crypto';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,9 @@ import { sha256 } from '../crypto/sha256.ts';
 const SEED_TO_PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');
 const KEY_TO_SPKI = Buffer.from('302a300506032b6570032100', 'hex');
 
-/** The key of the file beside which it lies, read or made. `name` is what it signs under; `witness`: only what others say. */
+/**
+ * Loads or creates the signing key beside a database. `name` is the signer's name, and `witness` marks a key that countersigns.
+ */
 export function signerBeside(store: string, name: string, witness = false): NoteSigner {
   const file = join(dirname(store), 'host.key');
   const seed = existing(file) ?? fresh(file);
@@ -32,17 +34,17 @@ export function signerBeside(store: string, name: string, witness = false): Note
   return signer;
 }
 
-/** The public keys in a text with one a line; other lines are skipped. */
+/** Parses public keys, one per line. Other lines are skipped. */
 export function readKeys(text: string): readonly NoteKey[] {
   return text.split('\n').flatMap((line) => parseNoteKey(line, sha256) ?? []);
 }
 
-/** The public keys that lie beside this file. */
+/** Returns the public keys stored beside this database. */
 export function keysBeside(store: string): readonly NoteKey[] {
   return readKeys(keyFile(store));
 }
 
-/** Their text; empty where there are none. */
+/** Returns the text of `host.pub`, or an empty string if it does not exist. */
 export function keyFile(store: string): string {
   try {
     return readFileSync(join(dirname(store), 'host.pub'), 'utf8');

@@ -1,4 +1,4 @@
-/** The store of one machine: SQLite on its own thread, readable and verifiable from outside. */
+/** The single-machine store: SQLite written on its own thread, which other processes can read and verify. */
 export { type LedgerFinding, type LedgerVerdict, verifyLedger, type VerifyOptions } from './ledger-check.ts';
 export { readEntries, readWithEntries } from './entries.ts';
 export { readJournal } from './journal.ts';

@@ -1,6 +1,7 @@
 /**
- * Compares a fleet's journal with the digests in its ledger, and its records with the writes in that journal. The caller passes the
- * entries in order, after each the rows that are `due`, and then the records. Memory grows with the records, not with the history.
+ * Verifies a fleet's journal (the inputs and writes of each commit) against the digests in its ledger, and its current records
+ * against the writes in that journal. The caller passes the ledger entries in order, after each one the journal rows for which
+ * `isDue` is true, and finally the records. Memory use grows with the number of records, not with the history.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { BlobRef, StoredWrite } from '../../../core/ports/index.ts';
@@ -21,9 +22,9 @@ export interface JournalVerdict {
   readonly commits: number;
   /** The records that match the journal. */
   readonly records: number;
-  /** The records that were last written in history that is pruned, or that an earlier release wrote without digests. */
+  /** The records last written in pruned history, or by an earlier release that wrote no digests. */
   readonly uncoveredRecords: number;
-  /** The inputs and writes that were erased with a user, as the ledger records. */
+  /** The inputs and writes that were erased with a user's data, as recorded in the ledger. */
   readonly erasedParts: number;
   /** History from before this time was pruned; 0 if none was. */
   readonly prunedBefore: number;
@@ -43,19 +44,19 @@ export class JournalCheck {
   readonly findings: { readonly index: number; readonly problem: 'record' | 'blob'; readonly detail: string }[] = [];
   readonly #cipher: StoreCipher | null | undefined;
   readonly #counts = { commits: 0, records: 0, uncoveredRecords: 0, erasedParts: 0, prunedBefore: 0 };
-  /** By record: its last write, if no history is missing since. */
+  /** The last write of each record, unless there has been a gap in the history since. */
   readonly #written = new Map<
     string,
     { readonly salt: string; readonly leaf: string; readonly at: number; readonly index: number }
   >();
-  /** The erased parts whose erasure entry has not come yet, with the entries of their commits. */
+  /** Erased parts whose erasure entry has not been seen yet, each with the ledger index of its commit. */
   readonly #unexplained = new Map<string, number>();
-  /** The newest commits without a row. A pruning explains one only if it explains all that are older. */
+  /** The newest commits that have no journal row. If a pruning cutoff covers these, it also covers all older ones. */
   #missing: Digests[] = [];
   #current: Digests | null = null;
   #commit = '';
   #hasGap = false;
-  /** Whether entries since the last digest are pruned or have none, so that rows without a digest are expected. */
+  /** True if entries since the last digest are pruned or have no digest, so that rows without a digest are expected. */
   #isAfterGap = false;
   #isAwaitingDigest = false;
   #hasDigests = false;
@@ -65,14 +66,14 @@ export class JournalCheck {
     this.#cipher = cipher;
   }
 
-  /** Returns true if rows are due now. */
+  /** Processes a ledger entry. Returns true if it contains a commit's digest, so that journal rows are now due. */
   entry({ index, header, body, pruned }: StoredEntry): boolean {
     this.#length = index + 1;
     const decoded = pruned ? null : decodeLedgerHeader(header);
     const commit = `${decoded?.incarnation}/${decoded?.commit}`;
     if (this.#current !== null) this.#endCommit();
     if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#gap();
-    if (decoded === null || decoded.commit === 0) return false; // commit 0 only names a new key
+    if (decoded === null || decoded.commit === 0) return false; // commit 0 only declares a new key
     [this.#commit, this.#isAwaitingDigest] = [commit, true];
     if (decoded.kind === 'erasure' && body !== null) this.#erasure(body, index);
     const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? objectIn(body) : {};
@@ -87,7 +88,7 @@ export class JournalCheck {
     return this.#current === null || comparePositions(row, this.#current) <= 0;
   }
 
-  /** Call it after the last entry. All remaining rows are due then. */
+  /** Call after the last entry. All remaining rows are then due. */
   endLedger(): void {
     if (this.#current !== null) this.#endCommit();
     if (this.#isAwaitingDigest) this.#gap();
@@ -107,7 +108,7 @@ export class JournalCheck {
       parts === null ||
       digestOfLeaves(parts.map(({ leaf }) => leaf)) !== (row.class === 0 ? digests.journal : digests.window)
     ) {
-      this.#gap(); // or every record that it wrote would be reported too
+      this.#gap(); // otherwise every record that it wrote would be reported too
       return this.#find(digests.index, `the inputs or writes of ${commitName(row)} were changed in the journal`);
     }
     if (row.class === 0) this.#counts.commits += 1;
@@ -119,7 +120,7 @@ export class JournalCheck {
       }
   }
 
-  /** Its value is plain text. */
+  /** Checks a current record, whose value must be decrypted. */
   record(record: StoredWrite): void {
     const name = recordName(record);
     const written = this.#written.get(name);
@@ -158,7 +159,9 @@ export class JournalCheck {
       this.#missing = this.#missing.toSorted((a, b) => a.time - b.time).slice(-FINDINGS_MAX);
   }
 
-  /** Writes are missing here, so the earlier ones say nothing about the records. */
+  /**
+   * Notes a gap in the history. Earlier writes may have been overwritten in it, so they no longer prove anything about records.
+   */
   #gap(): void {
     if (this.#written.size > 0) this.#written.clear();
     [this.#hasGap, this.#isAfterGap, this.#isAwaitingDigest] = [true, true, false];
@@ -177,7 +180,9 @@ export class JournalCheck {
   }
 }
 
-/** The blobs in the places where a flow's record has a stored payload. A user's own field of that name is never in one of them. */
+/**
+ * Returns the blobs in the fields where a flow's record stores a payload. User data that only resembles a reference is ignored.
+ */
 export function blobsOfRecord(text: string): BlobRef[] {
   if (!text.includes(`"${BLOB_FIELD}":`)) return [];
   const record = JSON.parse(text) as Readonly<Record<string, Json>> & { readonly message?: { readonly data?: Json } };

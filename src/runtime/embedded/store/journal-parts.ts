@@ -1,6 +1,7 @@
 /**
- * A journaled commit as a list of parts, each with a salted hash. The ledger holds one digest of those hashes, so a part can be shown
- * to an auditor without the others, or be erased without changing the digest. docs/reference/ledger.md describes the format.
+ * Splits a journaled commit into parts (its inputs and writes), each with a salted hash, called its leaf. The ledger stores one
+ * digest of those hashes, so a part can be shown to an auditor without the others, or erased without changing the digest.
+ * docs/reference/ledger.md describes the format.
  */
 import { createHash, hash, randomUUID } from 'node:crypto';
 import type { JournalInput, RecordWrite } from '../../../core/ports/index.ts';
@@ -12,7 +13,7 @@ const SALT_CHARS = 24;
 /** Takes the place of an erased write, so that the others keep their indexes. */
 const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
 
-/** An input that holds a list has one part for itself, without the list, and one for each element. */
+/** The content of a part. An input that contains a list has one part for itself, without the list, and one for each element. */
 export type Content =
   | { readonly input: JournalInput; readonly hasList: boolean }
   | { readonly element: Readonly<Record<string, unknown>> }
@@ -27,12 +28,12 @@ export interface Part {
   readonly leaf: string;
 }
 
-/** A ledger entry's list of erased parts: for each row its position, followed by those of the parts. */
+/** The erased parts as a ledger entry lists them: for each journal row, its position followed by the indexes of its parts. */
 export type ErasedParts = readonly (readonly [incarnation: number, sequence: number, kind: number, ...parts: number[]])[];
 
 type List = readonly Readonly<Record<string, unknown>>[];
 
-/** The text of a new row's `inputs`, and its digest. */
+/** Returns the `inputs` text of a new journal row, and the row's digest. */
 export function digestedRow(
   { inputs, ...fields }: Inputs,
   writes: readonly RecordWrite[],
@@ -56,7 +57,7 @@ export function digestedRow(
   };
 }
 
-/** The contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
+/** Returns the contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
 export function contentsOf(row: JournalRow, cipher?: StoreCipher | null, { inputs }: Inputs = parseInputs(row)): Content[] {
   const contents: Content[] = [];
   for (const input of inputs) {
@@ -68,7 +69,7 @@ export function contentsOf(row: JournalRow, cipher?: StoreCipher | null, { input
   return contents;
 }
 
-/** All parts, with the erased ones in their places. Throws if the row cannot be decoded. */
+/** Returns all parts, with erased ones in their original positions. Throws if the row cannot be decoded. */
 export function partsOf(row: JournalRow, cipher?: StoreCipher | null): Part[] {
   const parsed = parseInputs(row);
   const contents = contentsOf(row, cipher, parsed);
@@ -82,8 +83,8 @@ export function partsOf(row: JournalRow, cipher?: StoreCipher | null): Part[] {
 }
 
 /**
- * The row without the parts at these positions. Its seed is replaced by the salts of the other parts, so that nobody can test a guess
- * of what was erased. The `inputs` of both rows are plain text.
+ * Returns the row without the parts at these positions. The salt seed is replaced by the salts of the remaining parts, so that
+ * erased content cannot be confirmed by guessing. `inputs` is unencrypted in both the argument and the result.
  */
 export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
   const { seed: _, ...fields } = parseInputs(row);
@@ -113,7 +114,10 @@ export function digestOfLeaves(leaves: readonly string[]): string {
   return hash('sha256', leaves.join(''));
 }
 
-/** The id and the cause of the entry that holds a commit's digest, so that the history's index finds it. No host draws so many ids. */
+/**
+ * Returns the id, also used as the causation, of the entry with a commit's digest, so that the history index can find it. The `e`
+ * puts it beyond any id that a host's counter reaches.
+ */
 export function digestId(host: string, incarnation: number, sequence: number): string {
   return `${host}${incarnation.toString(16).padStart(8, '0')}e${sequence.toString(16).padStart(11, '0')}`;
 }
@@ -134,7 +138,7 @@ function saltsOf(seed: string, count: number): (index: number) => string {
   return (index) => all.slice(index * SALT_CHARS, (index + 1) * SALT_CHARS);
 }
 
-/** These inputs concern several messages. */
+/** Returns the list in an input that concerns several messages, or null for any other input. */
 function listOf({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
   if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };
   if (input.kind === 'records') return { name: 'records', elements: input.records as unknown as List };

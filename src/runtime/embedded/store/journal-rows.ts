@@ -1,11 +1,14 @@
-/** The rows of a journal in order: first those in blocks, then the recent ones in the table `journal`. */
+/**
+ * Reads the rows of a store's journal (the inputs and writes of each commit) in order: first those in archive blocks, then the
+ * recent ones in the `journal` table.
+ */
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { bufferOf, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 import { openedTextFor } from './encryption.ts';
 
-/** Sequence 0 is the opening. Class 0 is kept; 1 and 2 belong to the window. */
+/** Sequence 0 describes the opening of the store. Class 0 is kept, and classes 1 and 2 are dropped beyond a size limit. */
 export interface JournalRow {
   readonly incarnation: number;
   readonly sequence: number;
@@ -15,12 +18,12 @@ export interface JournalRow {
   readonly writes: Uint8Array;
 }
 
-/** What the row of a commit holds. `n` orders the inputs across its two rows. */
+/** The parsed `inputs` of a commit's row. A commit has up to two rows, and `n` orders the inputs across them. */
 export interface Inputs {
   readonly inputs: readonly (JournalInput & { readonly n: number })[];
-  /** How many inputs of a kind were not kept since the commit before. */
+  /** How many inputs of each kind were not journaled since the previous commit. */
   readonly skipped?: Readonly<Record<string, number>> | undefined;
-  /** Of a row whose digest is in the ledger: the time of that entry, and the source of its parts' salts. */
+  /** For a row whose digest is in the ledger: the time of that entry, and the seed of its parts' salts. */
   readonly at?: number;
   readonly seed?: string;
   /** After an erasure: the salts of the remaining parts, and the positions and hashes of the others. */
@@ -48,7 +51,7 @@ export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
   yield* recentRows(database, START);
 }
 
-/** The rows of the journal block and the window block that were made together. */
+/** Returns the rows of a journal block and the window block that was created with it. */
 export function groupRows(database: DatabaseSync, group: number): readonly JournalRow[] {
   return database
     .prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ? ORDER BY kind')
@@ -57,7 +60,7 @@ export function groupRows(database: DatabaseSync, group: number): readonly Journ
     .toSorted(comparePositions);
 }
 
-/** The rows after a position that are not in a block yet. */
+/** Yields the rows after a position that are not archived yet. */
 export function* recentRows(database: DatabaseSync, after: Position): Generator<JournalRow> {
   const owner = database.prepare('SELECT realm, host FROM host').get();
   if (owner === undefined) return;
@@ -80,7 +83,7 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
     yield { ...row, inputs: Buffer.from(bufferOf(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
-/** Layout 3 kept long results in a table of their own. */
+/** Layout 3 kept long results in a separate table, and referred to them in this form. */
 const RESULT_REFERENCE = /"outcome":\{"status":"done","value":null,"result":"([0-9a-f]{64})"\}/g;
 
 export function hasResults(database: DatabaseSync): boolean {

@@ -1,6 +1,6 @@
 /**
- * Keeps a step's result once in the journal. A request's `value` that the same commit writes into a record is journaled as `valueIn`,
- * the index of that write, and is put back when the journal is read.
+ * Avoids journaling a step's result twice. If the same commit writes a request's `value` into a record, the request is journaled
+ * with `valueIn`, the index of that write, and the value is restored when the journal is read.
  */
 import type { JournalInput, LocalRequest, RecordWrite } from '../../../core/ports/index.ts';
 
@@ -9,7 +9,7 @@ interface JournaledRequest extends LocalRequest {
   readonly valueIn?: number;
 }
 
-/** The inputs as they are journaled beside these writes. */
+/** Returns the inputs with each value that also appears in `writes` replaced by a reference. */
 export function withValueReferences<T extends JournalInput>(inputs: readonly T[], writes: readonly RecordWrite[]): readonly T[] {
   let next = 0; // records are written in the order of their requests
   const referring = (request: JournaledRequest): JournaledRequest => {
@@ -28,7 +28,7 @@ export function withValueReferences<T extends JournalInput>(inputs: readonly T[]
   return inputs.map((one) => mapRequests(one, referring));
 }
 
-/** Reverses `withValueReferences`. A reference that leads nowhere stays, and a replay reports the difference. */
+/** Reverses `withValueReferences`. A dangling reference is left in place, and a replay reports the difference. */
 export function withValues<T extends JournalInput>(input: T, valueOfWrite: (index: number) => string | null | undefined): T {
   return mapRequests(input, (request) => {
     const { valueIn, ...others } = request;

@@ -1,6 +1,7 @@
 /**
- * The journal of a store: inputs wait here for the commit of their effects, are kept beside it, and are read back as lives.
- * What is missing, because it left the window or was pruned, is named when it is read.
+ * The journal: the inputs that a host's actors received, stored with the commit of their effects so that they can be replayed. An
+ * input is either kept in full or in the window, which is dropped beyond a size limit. The journal is read back as one "life" per
+ * incarnation (one opening of the store), with a list of the gaps that dropping or pruning left.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { assert, type Id } from '../../../core/kernel/index.ts';
@@ -23,20 +24,22 @@ import { withValueReferences, withValues } from './journal-values.ts';
 import { type JournalTexts, unpackWrites } from './packing.ts';
 import { withSnapshot } from './reading.ts';
 
-const PENDING_MAX = 4096; // inputs that caused no commit; a full inbox of them
-const RECORDS_BYTES_MAX = 64 * 1024 * 1024; // an opening with more is not copied; it is named as a gap
-const RESTORED_INCARNATION_MIN = 1e9; // a restore raises the incarnation to the seconds since 1970, without an opening
+const PENDING_MAX = 4096; // inputs that have not led to a commit; the size of a full inbox
+const RECORDS_BYTES_MAX = 64 * 1024 * 1024; // larger initial state is not copied, and is reported as a gap
+const RESTORED_INCARNATION_MIN = 1e9; // a restore sets the incarnation to the Unix time in seconds, without an opening
 
-/** The row with sequence 0: what a life starts from, or up to where its window was dropped. */
+/** The row with sequence 0: an incarnation's initial records, or the commit up to which its window was dropped. */
 interface Opening {
-  /** The records are those that this incarnation left after this commit. */
+  /** The initial records are those that the named incarnation left after the named commit. */
   readonly follows?: readonly [incarnation: number, sequence: number];
   readonly records?: readonly StoredWrite[];
   readonly tooMany?: number;
   readonly droppedTo?: number;
 }
 
-/** The realm of fleets and flows. Their ledgers cover their journals, while a run's covers its records in a way of its own. */
+/**
+ * The realm of fleets and flows, whose ledgers contain digests of their journals. A run's ledger covers its records differently.
+ */
 export const DIGESTED_REALM = 'flow';
 
 /** Whether the write puts a message for another host into the outbox. */
@@ -44,7 +47,7 @@ export function isOutgoing({ table, value }: RecordWrite): boolean {
   return table === 'peer-outbox' && value !== null;
 }
 
-/** Inputs that were handled and whose commit has not been handed in. */
+/** Collects the inputs that have been handled, until their commit is submitted. */
 export class PendingInputs {
   #full: Inputs['inputs'][number][] = [];
   #window: Inputs['inputs'][number][] = [];
@@ -61,7 +64,7 @@ export class PendingInputs {
     (keep === 'full' ? this.#full : this.#window).push({ n: (this.#n += 1), ...input });
   }
 
-  /** What the next commit keeps. A commit without inputs is kept for what it writes. */
+  /** Returns and clears the journal text for the next commit. A commit without inputs is still journaled for its writes. */
   take(writes: readonly RecordWrite[] = []): JournalTexts {
     const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
     const onlyWindow = this.#full.length === 0 && (this.#window.length > 0 || skipped !== undefined);
@@ -75,7 +78,7 @@ export class PendingInputs {
     return texts;
   }
 
-  /** Like `take`, and adds a ledger entry with the digests of the rows, which `skein verify` compares them with. */
+  /** Like `take`, but also returns a ledger entry with the digests of the rows, which `skein verify` checks. */
   takeDigested(
     commit: Commit,
     host: string,
@@ -106,8 +109,8 @@ export class PendingInputs {
 }
 
 /**
- * Inside the opening transaction; `before` is the host row as the last opening left it. The records that a life starts from follow
- * from the journal, so they are copied only when the journal begins.
+ * Journals an opening, inside its transaction. `before` is the host row as the previous incarnation left it. The initial records
+ * can be derived from earlier commits, so they are copied only when the journal is empty.
  */
 export function noteOpening(database: DatabaseSync, before: HostRow): void {
   const hasBegun = 'SELECT 1 FROM journal UNION ALL SELECT 1 FROM archive WHERE kind > 0 UNION ALL SELECT 1 FROM pruning LIMIT 1';
@@ -132,14 +135,14 @@ function copyRecords(database: DatabaseSync): Opening {
   return { records: sorted(records) };
 }
 
-/** Every opening of the store that left something in its journal, oldest first. Throws `StoreError` when the file cannot be read. */
+/** Reads the journal of every incarnation, oldest first. Throws `StoreError` if the file cannot be read. */
 export function readJournal(path: string): readonly JournaledLife[] {
   return withSnapshot(path, (database) =>
     layoutOf(database, path) < 2 ? [] : livesOf(journalRows(database), prunedBefore(database)),
   );
 }
 
-/** `rows` are in order. `pruned` is the time before which history was pruned, or 0. */
+/** Groups ordered rows by incarnation. `pruned` is the time before which history was pruned, or 0. */
 export function livesOf(rows: Iterable<JournalRow>, pruned: number): readonly JournaledLife[] {
   const lives = new Map<number, Life>();
   for (const row of rows) {
@@ -206,7 +209,7 @@ class Life {
   }
 }
 
-/** Null unless the journal has every write of that life. */
+/** Reconstructs the records at the end of an incarnation. Returns null unless the journal has all of its writes. */
 function recordsLeftBy(
   life: JournaledLife | undefined,
   [incarnation, sequence]: NonNullable<Opening['follows']>,

@@ -1,8 +1,10 @@
 /**
- * Recomputes a stored ledger from its bytes: every body hash, leaf and inner node, every header against its place, every signed
- * checkpoint against the root at its size, and the end against what was committed and signed last. It needs the file and public
- * keys. What it cannot find alone: a history that was rewritten as a whole by somebody who has the host's seed, and a tail that was
- * cut together with its checkpoints. The witness of this machine shows both, and so does a checkpoint that was kept elsewhere.
+ * Verifies a stored ledger from its bytes, using only the file and public keys. It recomputes every body hash, leaf and Merkle
+ * node, checks each header against its position and each signed checkpoint against the root at its size, and compares the end
+ * with the last commit.
+ *
+ * The file alone cannot reveal a history that was rewritten with the host's own key, or a tail that was removed together with its
+ * checkpoints. The machine's witness, or a checkpoint saved elsewhere, reveals both.
  */
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -37,10 +39,12 @@ import { DIGESTED_REALM } from './journal.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from './witness.ts';
 
 export interface LedgerFinding {
-  /** Where in the log; entries before it are sound. */
+  /** The index in the ledger. The entries before it are intact. */
   readonly index: number;
-  /** `checkpoint`: a signed statement about the log was changed, or signs another log. `membership`: a key that nobody let in.
-   *  `unnamed`: the saved checkpoint does not cover this ledger, which says nothing about the log itself. */
+  /**
+   * `checkpoint` means that a checkpoint was altered or belongs to another ledger, and `membership` that a key was never
+   * admitted. `unnamed` means that the saved checkpoint does not cover this ledger, which is no evidence of damage.
+   */
   readonly problem:
     | 'changed'
     | 'dropped'
@@ -58,47 +62,47 @@ export interface LedgerFinding {
 export interface LedgerVerdict {
   readonly sound: boolean;
   readonly entries: number;
-  /** Entries whose body another entry erased: their place and hash are proven, their words are gone. */
+  /** The number of entries whose body was erased by a later entry. Their position and hash are still verified. */
   readonly erased: number;
-  /** The first erased ones, and the entry that erased each. */
+  /** Descriptions of the first erased entries, each with the entry that erased it. */
   readonly erasures: readonly string[];
   /** Entries of which only the hash is kept, because another entry records that they were pruned. */
   readonly pruned: number;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
-  /** The newest checkpoint that verifies, as a signed note; null where there is none. */
+  /** The newest valid checkpoint, as a signed note, or null if there is none. */
   readonly checkpoint: string | null;
-  /** Entries up to here are signed. */
+  /** The number of entries that this checkpoint covers. */
   readonly signed: number;
-  /** What somebody else countersigned last; null where nobody did. */
+  /** The witness's latest countersignature, or null if there is none. */
   readonly witnessed: { readonly by: string; readonly size: number; readonly at: Millis } | null;
-  /** Which key spoke for whom and when, as entries of kind `membership` prove it. */
+  /** Which key belonged to which member and when, according to the `membership` entries. */
   readonly keys: readonly KeyRow[];
-  /** Of a fleet or flow. */
+  /** The result of the journal check, for a fleet or flow. */
   readonly journal?: JournalVerdict;
-  /** The first 100. */
+  /** The first 100 findings. */
   readonly findings: readonly LedgerFinding[];
 }
 
 export interface VerifyOptions {
-  /** Public keys, one a line; default: those that lie beside the store. */
+  /** Public keys, one per line. Default: those stored beside the store. */
   readonly keys?: string;
-  /** Signed checkpoints that were kept elsewhere, of this log and of others: the log must continue its own. */
+  /** Signed checkpoints saved elsewhere, possibly of several ledgers. This ledger must extend its own. */
   readonly against?: string;
-  /** The file of the witness of this machine. */
+  /** Path of the witness's database. */
   readonly witness?: string;
-  /** Under which the witness knows the log that belongs here: `run/12`. */
+  /** The name under which the witness knows the ledger expected here, such as `run/12`. */
   readonly name?: string;
 }
 
 const primitives = nodeCrypto(() => {
   throw new Error('a ledger has no session codes');
 });
-const FINDINGS_MAX = 100; // enough to see a pattern; the first one is what matters
+const FINDINGS_MAX = 100; // enough to show a pattern; the first one matters most
 
 export type Find = (index: number, problem: LedgerFinding['problem'], detail: string) => void;
 
-/** The checks that need only the entries, in the order of their indexes, wherever they are stored. */
+/** The checks that need only the entries in order, independent of where they are stored. */
 export class EntryCheck {
   readonly #findings: LedgerFinding[] = [];
   readonly find: Find = (index, problem, detail) => {
@@ -118,7 +122,7 @@ export class EntryCheck {
     return this.#tree.range;
   }
 
-  /** The key that the log says it is signed with from here on. */
+  /** The checkpoint signing key that the ledger declares at this point. */
   get namedKey(): string | null {
     return this.#members.checkpoints;
   }
@@ -136,7 +140,7 @@ export class EntryCheck {
     }
   }
 
-  /** Compares the end of the log with the last commit; null if there was none. */
+  /** Compares the end of the ledger with the last commit. `last` is null if there was none. */
   endsAt(last: { readonly length: number; readonly root: Uint8Array | null; readonly chain: Uint8Array | null } | null): void {
     const length = last?.length ?? 0;
     if (this.length < length) {
@@ -157,9 +161,9 @@ export class EntryCheck {
   }
 }
 
-/** Throws `StoreError` when the file cannot be read at all. */
+/** Verifies the ledger in a store. Throws `StoreError` if the file cannot be read at all. */
 export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerVerdict {
-  // First: beside a host that is at work, a witness that is asked later has seen more than the snapshot holds.
+  // Read the witness first. Beside a running host, it could otherwise have seen entries newer than the snapshot.
   const seen = options.witness === undefined ? null : readWitness(options.witness);
   return withSnapshot(path, (database) => {
     const check = new EntryCheck();
@@ -196,7 +200,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
   });
 }
 
-/** Adds what the check of the journal has found. It means something only if the ledger is sound. */
+/** Adds the results of the journal check, which are meaningful only if the ledger itself is intact. */
 export function withJournal<V extends Pick<LedgerVerdict, 'sound' | 'findings' | 'journal'>>(verdict: V, check: JournalCheck): V {
   const journal = check.finish();
   return { ...verdict, journal, sound: check.findings.length === 0, findings: check.findings.slice(0, FINDINGS_MAX) };
@@ -230,7 +234,7 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
   return check;
 }
 
-/** What the bytes of one entry contradict among themselves, or null. */
+/** Checks one entry for internal consistency. Returns a description of the problem, or null. */
 export function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }: Omit<StoredEntry, 'chain'>): string | null {
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
   if (!equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
@@ -249,7 +253,7 @@ function viewOf(header: Uint8Array): DataView {
   return new DataView(header.buffer, header.byteOffset, header.byteLength);
 }
 
-/** The inner nodes, or in older files the chain. One change is reported where it is and not in every entry after it. */
+/** Checks the Merkle nodes, or the hash chain in layout 1. A change is reported once, not for every later entry. */
 class Tree {
   readonly #find: Find;
   readonly range: MerkleRange = new MerkleRange(sha256);
@@ -278,7 +282,7 @@ class Tree {
   }
 }
 
-/** Checkpoints: signed by a key that is known, and none missing where one was due. */
+/** Checks that checkpoints are signed by a known key, and that none is missing where one was due. */
 class Notes {
   readonly #find: Find;
   readonly #keys: readonly NoteKey[];
@@ -286,7 +290,7 @@ class Notes {
   readonly due: DueCheckpoint[] = [];
   readonly #sizes = new Set<number>();
   readonly #layout: number;
-  /** One of the checkpoints in the file carries the name of a witness. */
+  /** True if a checkpoint in the file has a witness's signature. */
   #countersigned = false;
   witnessed: LedgerVerdict['witnessed'] = null;
 
@@ -311,14 +315,14 @@ class Notes {
     if (witness !== undefined) this.#askWitness(witness, seen, name);
   }
 
-  /** With its own among the checkpoints of a fleet. */
+  /** Picks this ledger's checkpoint from the saved ones, which may cover a whole fleet. */
   #compare(kept: readonly string[]): void {
     const own = kept.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (kept.length > 1 ? null : (kept[0] ?? ''));
     if (own !== null) this.#take(own, 'the saved checkpoint', null);
     else this.#find(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
   }
 
-  /** What this log was when it was countersigned last, and what the witness refused to countersign. */
+  /** Compares the ledger with the witness's last countersigned checkpoint, and reports histories that the witness rejected. */
   #askWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
     const there = reading?.logs.filter((log) => log.name === name) ?? [];
@@ -333,7 +337,8 @@ class Notes {
       if (seen === undefined) this.#find(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
-      if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return; // its first look was just now
+      // The witness first saw it during this check.
+      if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return;
       this.#find(0, 'dropped', `the ledger was countersigned, but ${path} has no record of it: restore that file`);
     }
   }
@@ -366,7 +371,7 @@ class Notes {
   }
 }
 
-/** Bodies that are gone, and the entries that erased them. Words that nobody erased were taken: what they said cannot be shown any more. */
+/** Checks that every missing body is accounted for by an erasure entry. */
 class Erasures {
   readonly #gone: number[] = [];
   readonly #by = new Map<number, number>();
@@ -385,7 +390,7 @@ class Erasures {
   }
 }
 
-/** Entries that are reduced to their leaves. Each must be in a range that a later entry records. */
+/** Checks that every entry reduced to its leaf hash is in a range that a later entry records as pruned. */
 class Prunings {
   readonly #gone: [from: number, to: number][] = [];
   readonly #recorded: (readonly [from: number, to: number])[] = [];
@@ -408,7 +413,7 @@ class Prunings {
   }
 }
 
-/** Places: no gap between indexes, each header at the index it names, commits and incarnations never going back. */
+/** Checks that indexes have no gaps, that each header names its own index, and that commits and incarnations never decrease. */
 class Order {
   readonly #find: Find;
   #incarnation = 0;

@@ -1,4 +1,6 @@
-/** A ledger as people read it: how many entries of each kind, and those that say something about the work. Proves nothing itself. */
+/**
+ * Reads a ledger for display: the number of entries of each kind, and the latest entries of interest. It does not verify them.
+ */
 import { fromUtf8, hex } from '../../../core/kernel/index.ts';
 import type { LedgerKind } from '../../../core/protocol/index.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
@@ -13,15 +15,15 @@ export interface LedgerLine {
   readonly index: number;
   readonly kind: LedgerKind;
   readonly at: number;
-  /** 64 hexadecimal digits. */
+  /** The entry's Merkle leaf hash, as 64 hexadecimal digits. */
   readonly leaf: string;
-  /** Null when it was erased or is no JSON object. */
+  /** Null if the body was erased or is not a JSON object. */
   readonly body: Readonly<Record<string, unknown>> | null;
 }
 
 export interface LedgerPage {
   readonly kinds: Readonly<Partial<Record<LedgerKind, number>>>;
-  /** The last `linesMax` that are neither an intent nor an outcome of an activity, oldest first. */
+  /** The last `linesMax` entries, oldest first, excluding activity intents and outcomes. */
   readonly lines: readonly LedgerLine[];
 }
 
@@ -33,7 +35,7 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
     let last: LedgerEntry[] = [];
     for (const entry of storedEntries(database, layoutOf(database, path))) {
       const name = NAMES.get(entry.header[1] ?? 0);
-      if (name === undefined) continue; // damaged: `verifyLedger` names it
+      if (name === undefined) continue; // a damaged entry, which `verifyLedger` reports
       kinds[name] = (kinds[name] ?? 0) + 1;
       if (name === 'activity.intent' || name === 'activity.outcome') continue;
       last.push(ownBytes(entry));
@@ -43,7 +45,7 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
   });
 }
 
-/** What a host's ledger said when it laid down this dead letter, the last time; null: nothing. Throws `StoreError`. */
+/** Returns the body of the latest ledger entry that recorded this dead letter, or null if there is none. Throws `StoreError`. */
 export function readBurial(path: string, letter: string): LedgerLine['body'] {
   return withSnapshot(path, (database) => {
     const lines = entriesMentioning(database, letterKey(letter)).flatMap(lineOf);
@@ -53,7 +55,7 @@ export function readBurial(path: string, letter: string): LedgerLine['body'] {
 
 function lineOf({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
   const kind = NAMES.get(header[1] ?? 0);
-  if (kind === undefined || header.length < 24) return []; // damaged too
+  if (kind === undefined || header.length < 24) return []; // a damaged entry
   const at = Number(new DataView(header.buffer, header.byteOffset, header.byteLength).getBigUint64(16));
   return [{ index, kind, at, leaf: hex(leaf), body: objectOf(body) }];
 }

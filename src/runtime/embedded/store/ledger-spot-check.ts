@@ -12,7 +12,9 @@ import { verifyLedger, wrongBytes } from './ledger-check.ts';
 import { signedBeyond } from './proof.ts';
 import { SEGMENT_ENTRIES_MAX, Segments } from './segment.ts';
 
-/** Entries that no checkpoint covers yet are checked against the root of the last commit. */
+/**
+ * Returns a description of each problem. Entries that no checkpoint covers yet are checked against the root of the last commit.
+ */
 export function checkEntries(database: DatabaseSync, path: string, indexes: readonly number[]): readonly string[] {
   if (layoutOf(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
   const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;

@@ -1,4 +1,4 @@
-/** What the main thread and the commit thread of one store say to each other. */
+/** The messages between a store on the main thread and its commit thread. */
 import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 
@@ -7,9 +7,9 @@ export interface CommitThreadData {
   readonly realm: string;
   readonly host: string;
   readonly owner: ProcessIdentity;
-  /** Names this one opening of the store. */
+  /** A unique id for this opening of the store. */
   readonly instance: string;
-  /** Whether inputs and writes are journaled, and all of them in full. */
+  /** Which inputs are journaled: as each contract specifies, all of them in full, or none. */
   readonly journal: 'contracts' | 'full' | null;
   readonly witness: WitnessPlace | null;
   /** Whether deleted bytes are overwritten. */
@@ -18,11 +18,11 @@ export interface CommitThreadData {
   readonly cold?: readonly TableName[];
 }
 
-/** Who countersigns the checkpoints of a store. */
+/** The witness that countersigns a store's checkpoints. */
 export interface WitnessPlace {
-  /** A file shared by all hosts of this machine that should have one witness; made where there is none. */
+  /** The witness's database, shared by all hosts that use this witness. It is created if missing. */
   readonly path: string;
-  /** What people call the host: `run/12`. */
+  /** The host's display name, such as `run/12`. */
   readonly name: string;
 }
 
@@ -36,7 +36,7 @@ export type ToCommitThread =
     }
   | { readonly kind: 'read'; readonly call: number; readonly index: number; readonly max: number }
   | { readonly kind: 'records'; readonly call: number; readonly queries: readonly StoreQuery[] }
-  /** Answered as a read of nothing. */
+  /** Purges deleted data from the files. The reply is a `read` with no entries. */
   | { readonly kind: 'scrub'; readonly call: number }
   | { readonly kind: 'close' };
 

@@ -1,7 +1,7 @@
 /**
- * Brings a store of layout 1, whose ledger was a hash chain with a row for each entry, to layout 2, whose ledger is a Merkle log
- * in segments. The chain is recomputed first: a ledger that was changed would otherwise be signed as if it were sound. Headers,
- * bodies and leaves stay as they are.
+ * Migrates a store from layout 1, whose ledger is a hash chain with one row per entry, to layout 2, whose ledger is a Merkle log
+ * stored in segments. The chain is verified along the way, because a tampered ledger would otherwise get a valid signature.
+ * Headers, bodies and leaves are unchanged.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/index.ts';
@@ -19,7 +19,10 @@ interface End {
   readonly ledger_chain: Uint8Array;
 }
 
-/** Inside the transaction that opens the store. `reached` as in `SegmentWriter`. Throws `StoreError` for a ledger that is not sound. */
+/**
+ * Call inside the transaction that opens the store. `log.reached` is called after every `log.every` entries, to sign a
+ * checkpoint. Throws `StoreError` if the ledger fails verification.
+ */
 export function migrateLedger(
   database: DatabaseSync,
   path: string,
@@ -27,7 +30,7 @@ export function migrateLedger(
 ): void {
   database.exec(ADDED_IN_2);
   const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as End | undefined;
-  const owner = end ?? { realm: '', host: '' }; // nobody opened it: it has no entries either
+  const owner = end ?? { realm: '', host: '' }; // never opened, so it has no entries either
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, owner, { ...log, range });
   let chain = LEDGER_CHAIN_START;

@@ -1,10 +1,12 @@
 /**
- * Commits as bytes: what the main thread writes into one transferable buffer and the commit thread reads back as views. Writes go
- * into the journal in this form (store layout 2); the rest is never on disk. Little endian, unaligned:
- *   commit: u32 writes, u32 entries, u32 length of the journal inputs to keep, of those that may be dropped (0xffffffff: none),
- *           then both as UTF-8, then
- *   write:  u32 version, u32 length of room, table, key, value (0xffffffff deletes), then their UTF-8
- *   entries: the u32 lengths of all bodies, then all 96 B headers, then all bodies, so that a segment takes each as it is
+ * The binary encoding of commits. The main thread packs them into one transferable buffer, which the commit thread reads without
+ * copying. The journal stores writes in this form too (since store layout 2), but the rest never reaches the disk. All numbers
+ * are little endian and unaligned.
+ *
+ *   commit   u32 write count, u32 entry count, u32 lengths of the permanent and the droppable journal inputs
+ *            (0xffffffff for none), both of those as UTF-8, then the writes, then the entries
+ *   write    u32 version, u32 lengths of actor, table, key and value (0xffffffff for a delete), then their UTF-8
+ *   entries  the u32 lengths of all bodies, all 96 B headers, then all bodies, as a ledger segment stores them
  */
 import { hexInto, InvariantError } from '../../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
@@ -21,7 +23,9 @@ const UTF8_BYTES_MAX = 3; // for each UTF-16 code unit
 const SHORT_NAME_CHARS = 32;
 const FIRST_BYTES = 64 * 1024;
 
-/** The inputs that led to a commit, as text; null where there are none of the kind. */
+/**
+ * The inputs that led to a commit, as JSON. `full` is kept, and `window` is dropped beyond a size limit. Null if there are none.
+ */
 export interface JournalTexts {
   readonly full: string | null;
   readonly window: string | null;
@@ -29,7 +33,7 @@ export interface JournalTexts {
 
 const NO_JOURNAL: JournalTexts = { full: null, window: null };
 
-/** Writes the entries of one opening. */
+/** Creates the writer of ledger entry headers for one incarnation. */
 export function ledgerWriter(
   { realm, host }: { readonly realm: string; readonly host: string },
   incarnation: number,
@@ -37,7 +41,7 @@ export function ledgerWriter(
   return new LedgerWriter({ incarnation, host, realmHash: sha256(Buffer.from(realm)) });
 }
 
-/** Where the ledger goes on. */
+/** The position at which the ledger continues. */
 export interface LedgerEnd {
   readonly writer: LedgerWriter;
   length: number;
@@ -45,7 +49,7 @@ export interface LedgerEnd {
 
 const ids = Buffer.alloc(32);
 
-/** Grows one buffer; `buffer` may be one that came back from the commit thread. */
+/** Packs commits into one growing buffer. `buffer` may be a recycled one that the commit thread returned. */
 export class Packet {
   readonly #ledger: LedgerEnd;
   #bytes: Buffer;
@@ -60,7 +64,7 @@ export class Packet {
     return this.#at;
   }
 
-  /** Hands the buffer over; the packet is used up. */
+  /** Returns the buffer for transfer. The packet cannot be used afterwards. */
   take(): ArrayBuffer {
     return this.#bytes.buffer as ArrayBuffer;
   }
@@ -120,7 +124,7 @@ export class Packet {
   #reserve(commit: Commit, { full, window }: JournalTexts): void {
     let most = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
     for (const { room, table, key, value } of commit.writes) {
-      // A lone surrogate has no UTF-8 form: two keys would become one.
+      // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
       if (!isWellFormed(key))
         throw new InvariantError(`key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`);
       most += WRITE_BYTES + (room.length + table.length + key.length + (value?.length ?? 0)) * UTF8_BYTES_MAX;
@@ -153,7 +157,7 @@ function isWellFormed(text: string): boolean {
   return !/\p{Surrogate}/u.test(text);
 }
 
-/** Views into the packet: used before the buffer goes back. */
+/** Views into the packet, valid only until its buffer is returned to the main thread. */
 export interface PackedWrite {
   readonly version: number;
   readonly room: Uint8Array;
@@ -165,15 +169,15 @@ export interface PackedWrite {
 export interface Unpacked {
   readonly onWrite: (write: PackedWrite) => void;
   readonly onEntries: (entries: EntryBlock) => void;
-  /** After a commit's writes, where its inputs are journaled; `commit` counts from 0, `writes` are all its writes in packed form. */
+  /** Called after the writes of a commit that has journaled inputs. `commit` counts from 0, and `writes` is in packed form. */
   readonly onJournal: (commit: number, full: Uint8Array | null, window: Uint8Array | null, writes: Uint8Array) => void;
 }
 
-/** Calls back in the order they were packed, commit by commit. */
+/** Decodes a packet, invoking the callbacks commit by commit in the order of packing. */
 export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onJournal }: Unpacked): void {
   const bytes = Buffer.from(buffer, 0, length);
   let at = 0;
-  const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size); // half the price of a Buffer
+  const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size); // half the cost of a Buffer
   for (let commit = 0; at < length; commit++) {
     const writes = bytes.readUInt32LE(at);
     const entries = bytes.readUInt32LE(at + 4);
@@ -200,7 +204,7 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
   }
 }
 
-/** Writes as the journal keeps them. `cipher` decrypts their values. */
+/** Decodes the writes of a journal row. `cipher` decrypts their values. */
 export function unpackWrites(packed: Uint8Array, cipher?: { decrypt(text: string): string } | null): readonly RecordWrite[] {
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
@@ -226,7 +230,7 @@ export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
   );
 }
 
-/** Only the writes to tables with these ASCII names, in any room. The others are skipped without being decoded. */
+/** Decodes only the writes to tables with these ASCII names, of any actor. */
 export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): RecordWrite[] {
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
@@ -249,7 +253,7 @@ function writeAt(bytes: Buffer, from: number): readonly [PackedWrite, end: numbe
   const { buffer, byteOffset } = bytes;
   const slice = (size: number): Uint8Array => {
     if (at + size > bytes.length) throw new RangeError('a packed write is longer than the data that holds it');
-    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // half the price of a Buffer
+    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // half the cost of a Buffer
   };
   const value = bytes.readUInt32LE(from + 16);
   const write = {
