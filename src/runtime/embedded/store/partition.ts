@@ -1,6 +1,6 @@
 /**
- * One host's partition of a store file, used synchronously by the commit thread: take ownership, write a group of commits as one
- * transaction, append to the ledger, sign checkpoints, read back. The place where durability is decided.
+ * One host's data in a store file, accessed synchronously by the commit thread. It takes ownership of the file, writes each group
+ * of commits as one transaction, appends to the ledger, signs checkpoints, has the witness countersign them, and serves reads.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -28,10 +28,10 @@ import { decryptReads, sealedFor, sealedTextFor } from './encryption.ts';
 import { refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
-/** What is appended between two signatures: a tail that was cut is found to this many entries, without anything kept elsewhere. */
+/** Ledger entries between signed checkpoints. Without a witness, truncation is detectable only to this granularity. */
 export const CHECKPOINT_EVERY = 10_000;
 
-/** Names a host's log in its checkpoints. */
+/** Returns the origin line that identifies a host's ledger in its checkpoints. */
 export function ledgerOrigin(realm: string, host: string): string {
   return `skein/${encodeURIComponent(realm)}/${host}`;
 }
@@ -49,13 +49,16 @@ export class Partition {
   readonly #history: HistoryKeeper;
   readonly incarnation: number;
   #failed = false;
-  /** Of the newest checkpoint: the next one is later, whatever the clock says. */
+  /** The time of the newest checkpoint. The next one gets a later time even if the clock went back. */
   #signedAt = 0;
   #witness: WitnessFile | null = null;
-  /** Entries that the witness has seen, and whether that checkpoint stays when the next one comes. */
+  /**
+   * The ledger size that the witness last countersigned. `passing` is true if the next countersigned checkpoint replaces that
+   * one.
+   */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
 
-  /** Raises the incarnation durably. Throws StoreError; `busy` names the living owner. */
+  /** Opens the store and durably increments the incarnation. Throws `StoreError`, with code `busy` if a live process owns it. */
   constructor(data: CommitThreadData) {
     this.#data = data;
     let database: DatabaseSync | null = null;
@@ -95,7 +98,7 @@ export class Partition {
       this.#log = new WriteAheadLog(database, data.path);
     } catch (error) {
       const known = storeError(data.path, error);
-      database?.close(); // rolls back
+      database?.close(); // rolls back the transaction
       throw known;
     }
   }
@@ -119,7 +122,7 @@ export class Partition {
       ledger_length: 0,
       ledger_root: emptyMerkleRoot(sha256),
     };
-    // Our own pid is an earlier opening that ended: SqliteStore does not open one file twice.
+    // Our own pid can only be left from an earlier opening, because `SqliteStore` never opens a file twice at once.
     if (row.pid !== null && row.pid !== owner.pid && isAlive({ pid: row.pid, started: row.started! })) {
       throw new StoreError('busy', `${path} is in use by process ${row.pid}: wait until it ends or stop it, then try again`);
     }
@@ -143,7 +146,10 @@ export class Partition {
     return row;
   }
 
-  /** The log as it stands. It must be the one the host row names: appending to a cut ledger would hide the cut. */
+  /**
+   * Restores the Merkle state of the ledger. It must match the host row, since appending to a truncated ledger would hide the
+   * damage.
+   */
   #resumed(row: HostRow): MerkleRange {
     const { path } = this.#data;
     const length = this.#segments.length();
@@ -164,12 +170,13 @@ export class Partition {
     return range;
   }
 
-  /** Inside the opening transaction: another key signs from here on, and the log itself says so. */
+  /** Appends a ledger entry that declares the new checkpoint signing key. Runs inside the opening transaction. */
   #nameKey(): void {
     const { realm, host } = this.#data;
     const body = Buffer.from(JSON.stringify({ checkpoints: noteKey(this.#signer, sha256) } satisfies KeyFact));
     const ids = Buffer.alloc(32);
-    ids.write(`${host}${this.incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}`, 'hex'); // no host draws so many ids
+    // Beyond any id that a host's counter reaches.
+    ids.write(`${host}${this.incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}`, 'hex');
     const fact = { kind: LEDGER_KINDS.membership, time: Date.now(), ids, index: this.#range.size, commit: 0 };
     this.#segment.append(ledgerWriter(this.#data, this.incarnation).write(fact, body.length), body);
     this.#segment.flush();
@@ -195,12 +202,15 @@ export class Partition {
     }
   }
 
-  /** Calls back when every commit so far is on the disk. */
+  /** Calls back when every commit so far is durable. */
   sync(done: (error: Error | null) => void): void {
     this.#log.sync(done);
   }
 
-  /** One transaction, durable after the next `sync`; on any error nothing of it is there and the partition is not used again. */
+  /**
+   * Writes a group of commits as one transaction, durable after the next `sync`. On error it rolls back, and the partition fails
+   * for good.
+   */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
     const { begin, end, put, remove, advance, journal } = this.#statements;
@@ -227,7 +237,7 @@ export class Partition {
               sealedFor(database, writes),
             );
           if (window === null) return;
-          const own = full === null ? writes : NOTHING; // once
+          const own = full === null ? writes : NOTHING; // a commit's writes are stored in only one of its rows
           journal.run(
             realm,
             host,
@@ -253,17 +263,17 @@ export class Partition {
     }
   }
 
-  /** Whether `maintainHistory` has something to do. */
+  /** Whether `maintainHistory` has work to do. */
   get isHistoryDue(): boolean {
     return !this.#failed && this.#history.isDue;
   }
 
-  /** Between commits: one short transaction that compresses or prunes history. */
+  /** Runs one short transaction that compresses or prunes history. Call it between commits. */
   maintainHistory(): void {
     this.#history.step(this.#log);
   }
 
-  /** Inside a transaction. */
+  /** Appends ledger entries and applies any erasures among them. Runs inside a transaction. */
   #append(entries: EntryBlock): void {
     const first = this.#segment.length;
     const { count, headers } = entries;
@@ -276,7 +286,7 @@ export class Partition {
     }
   }
 
-  /** Inside a transaction. Overwritten, not only unlinked; the write-ahead log holds them until it is folded into the file. */
+  /** Erases entry bodies by overwriting them, inside a transaction. The write-ahead log keeps a copy until it is checkpointed. */
   #erase(indexes: readonly number[]): void {
     this.#segment.flush();
     this.#database.exec('PRAGMA secure_delete = ON');
@@ -284,7 +294,7 @@ export class Partition {
     if (!this.#data.erases) this.#database.exec('PRAGMA secure_delete = OFF');
   }
 
-  /** Inside a transaction: states what the log is, or was at this size. */
+  /** Signs and stores a checkpoint for the given ledger size. Runs inside a transaction. */
   #sign(size: number, root: Uint8Array): void {
     const { realm, host } = this.#data;
     this.#statements.checkpoint.run(realm, host, size, this.#state(size, root).note);
@@ -296,18 +306,18 @@ export class Partition {
     return { checkpoint, note: signNote(checkpointText(checkpoint), this.#signer, sha256) };
   }
 
-  /** Between commits: shows the witness what was committed since it looked last, and keeps the checkpoint that it countersigned. */
+  /** Asks the witness to countersign the current ledger, and stores the resulting checkpoint. Call it between commits. */
   showWitness(): void {
     const { witness, realm, host } = this.#data;
     const { size } = this.#range;
     if (witness === null || this.#failed || size === this.#witnessed.size) return;
     try {
-      this.#log.syncNow(); // what a witness has seen cannot be taken back by a power cut
+      this.#log.syncNow(); // the witness must not see entries that a power failure could lose
       this.#witness ??= new WitnessFile(witness.path);
       const nodes = ledgerNodes((index) => this.#segments.place(index)!);
       const prove = (before: number) => ({ before, path: consistencyPath(before, size, nodes, sha256) });
       const looked = this.#witness.look({ name: witness.name, prove, ...this.#state(size, this.#range.root()) }, Date.now());
-      if (!looked.ok) return; // it keeps the evidence, and whoever verifies is told
+      if (!looked.ok) return; // the witness keeps the evidence, and verification reports it
       const { checkpoint, forget } = this.#statements;
       this.#database.exec('BEGIN IMMEDIATE');
       if (this.#witnessed.passing) forget.run(realm, host, this.#witnessed.size);
@@ -315,7 +325,7 @@ export class Partition {
       this.#database.exec('COMMIT');
       this.#witnessed = { size, passing: size % CHECKPOINT_EVERY !== 0 };
     } catch {
-      this.#rollBack(); // a witness that cannot be reached holds up no work: it is shown more the next time
+      this.#rollBack(); // an unavailable witness must not block work; the next call retries
     }
   }
 
@@ -323,7 +333,7 @@ export class Partition {
     try {
       this.#database.exec('ROLLBACK');
     } catch {
-      // SQLite has done it already, or closing does
+      // SQLite has already rolled back, or will on close.
     }
   }
 
@@ -331,33 +341,35 @@ export class Partition {
     return this.#segments.entries(index, max);
   }
 
-  /** Leaves nothing in the write-ahead log: what was deleted in the file stands there until then. */
+  /** Checkpoints and truncates the write-ahead log, which until then still contains deleted data. */
   fold(): readonly [] {
     this.#log.empty();
     return [];
   }
 
-  /** `secure_delete` misses the copies that SQLite leaves in the unused part of a page when it moves rows, so the file is rebuilt. */
+  /**
+   * Rebuilds the file to purge deleted data. `secure_delete` misses the copies that SQLite leaves in a page when it moves rows.
+   */
   scrub(): readonly [] {
     this.#database.exec('VACUUM');
     return this.fold();
   }
 
-  /** Signs what there is, gives up ownership and leaves one file behind. */
+  /** Signs a final checkpoint, releases ownership and merges the write-ahead log into the database file. */
   close(): void {
     const { realm, host, instance } = this.#data;
     try {
       if (!this.#failed) {
         this.#database.exec('BEGIN IMMEDIATE');
         const { changes } = this.#statements.release.run(realm, host, instance);
-        // What the witness has seen is signed already, by both.
+        // Entries that the witness has seen already have a checkpoint signed by both.
         if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
         this.#database.exec('COMMIT');
         if (changes === 1) this.showWitness();
         this.fold();
       }
     } catch {
-      // a full or damaged disk, or a long reader: the next open finds this process gone all the same
+      // A full or damaged disk, or a long-running reader. The next opening still sees that this process is gone.
     }
     this.#witness?.close();
     this.#log.close();
@@ -371,7 +383,7 @@ function prepare(database: DatabaseSync) {
   return {
     begin: database.prepare('BEGIN IMMEDIATE'),
     end: database.prepare('COMMIT'),
-    // The packet holds UTF-8 bytes: SQLite takes them as text without a detour through JavaScript strings.
+    // The packet contains UTF-8 bytes. The casts store them as text without converting them to JavaScript strings.
     put: database.prepare(
       'INSERT INTO main.record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT)) ' +
         'ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value',

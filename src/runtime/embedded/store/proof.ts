@@ -1,6 +1,6 @@
 /**
- * The proof that one entry is in a stored ledger, as a document that can be checked without this program and without the ledger:
- * header and hash of the body give the leaf, the path leads from it to the root, and a signed checkpoint names that root.
+ * Builds the inclusion proof for one ledger entry, as a document that can be checked without Skein or the ledger. The header and
+ * body hash give the leaf, the path leads from the leaf to the Merkle root, and a signed checkpoint vouches for that root.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../../core/kernel/index.ts';
@@ -14,20 +14,20 @@ import { withSnapshot } from './reading.ts';
 import { Segments } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
-/** Bytes are lower-case hexadecimal. */
+/** All bytes are in lower-case hexadecimal. */
 export interface EntryProof {
   readonly origin: string;
   readonly index: number;
   readonly header: string;
   readonly bodyHash: string;
-  /** Null when it was erased. */
+  /** Null if the body was erased. */
   readonly body: string | null;
   readonly leaf: string;
   readonly size: number;
   readonly root: string;
-  /** The sibling of the leaf first. */
+  /** Sibling hashes, from the leaf upwards. */
   readonly path: readonly string[];
-  /** A signed note that names size and root; null while nothing that covers the entry was signed. */
+  /** A signed note with the size and root, or null if no checkpoint covers the entry yet. */
   readonly checkpoint: string | null;
 }
 
@@ -37,7 +37,10 @@ export class PrunedEntryError extends StoreError {
   }
 }
 
-/** Null where there is no such entry. At most 2 log2(n) reads. Throws `StoreError` when the file cannot be read, or is of a layout without proofs. */
+/**
+ * Returns the proof in at most 2 log2(n) reads, or null if the entry does not exist or the store's layout predates proofs. Throws
+ * `StoreError` if the file cannot be read, and `PrunedEntryError` if the entry was pruned.
+ */
 export function proveEntry(path: string, index: number): EntryProof | null {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
@@ -71,7 +74,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
   });
 }
 
-/** The newest checkpoint that covers the entry and reads as one. */
+/** Returns the newest checkpoint that covers the entry, or null if there is none or it is malformed. */
 export function signedBeyond(
   database: DatabaseSync,
   { realm, host, ledger_length: length }: HostRow,

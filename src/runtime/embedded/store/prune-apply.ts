@@ -1,6 +1,6 @@
 /**
- * Carries out a pruning that the ledger has recorded, one block in each transaction, and then returns the free pages to the file
- * system. Its progress is stored, so after a kill the next opening finishes it.
+ * Applies a pruning (deletion of old history) that the ledger has recorded, one archive block per transaction, and then returns
+ * the free pages to the file system. Progress is stored, so the next opening finishes an interrupted pruning.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
@@ -29,7 +29,7 @@ export class Pruning {
   readonly #before: number;
   readonly #ranges: Ranges;
   #open: ReadonlySet<string> | null = null;
-  /** The last row of the index that was cleaned; null after all of them. */
+  /** The last row of the history index that was cleaned, or null once all are done. */
   #indexRow: number | null = 0;
 
   static unfinished(database: DatabaseSync, owner: Owner): Pruning | null {
@@ -49,7 +49,7 @@ export class Pruning {
     return this.#database.prepare('SELECT 1 FROM pruning WHERE done = 0').get() === undefined;
   }
 
-  /** Inside a transaction. Returns about how many bytes it wrote. */
+  /** Does one unit of work, inside a transaction. Returns roughly how many bytes it wrote. */
   step(): number {
     const database = this.#database;
     const block = database
@@ -64,16 +64,17 @@ export class Pruning {
         return block.kind === LEDGER_BLOCK ? this.#pruneLedger(block) : this.#pruneJournal(block);
       } catch (error) {
         if (!(error instanceof DamagedBlockError)) throw error;
-        return 0; // it stays as evidence
+        return 0; // a damaged block is kept as evidence
       }
     }
+    // All blocks are done. `Number.MAX_SAFE_INTEGER` excludes any that are added later.
     database.exec('UPDATE pruning SET block = 9007199254740991');
     if (this.#indexRow !== null) this.#indexRow = dropDeadPairs(database, this.#indexRow);
     else if (!this.#shrink()) database.exec('UPDATE pruning SET done = 1');
     return STEP_BYTES;
   }
 
-  /** False if no more pages can be returned. A file from before layout 4 cannot shrink this way, and reuses them. */
+  /** Returns free pages to the file system, and false when none are left. A file created before layout 4 only reuses them. */
   #shrink(): boolean {
     const free = (): number => Number(this.#database.prepare('PRAGMA freelist_count').get()!['freelist_count']);
     const before = free();
@@ -107,7 +108,7 @@ export class Pruning {
     return live === before ? 0 : this.#replace(id, live, packSegments(rows));
   }
 
-  /** Into rows that are wholly inside the pruned ranges or wholly outside. */
+  /** Splits a row into rows that are each entirely inside or entirely outside the pruned ranges. */
   #split(row: SegmentRow): readonly SegmentRow[] {
     if (row.pruned || this.#ranges.firstOutside(row.first) >= row.first + row.count) return [row];
     const entries = [...entriesOf(row, this.#owner)];

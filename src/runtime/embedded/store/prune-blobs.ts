@@ -1,6 +1,6 @@
 /**
- * Removes the blobs beside a store that nothing refers to: no record, no journaled input, no ledger entry and no blob that is kept.
- * A reference is a blob's SHA-256 anywhere in their text, so a doubt keeps the blob.
+ * Garbage-collects the blobs beside a store: those that no record, journaled input, ledger entry or surviving blob refers to. It
+ * is conservative, and treats a blob's SHA-256 anywhere in their text as a reference.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,18 +15,18 @@ import { withSnapshot } from './reading.ts';
 import { isSealed } from './sealed-store.ts';
 import { storedEntries } from './segment.ts';
 
-/** What `writeAtomic` leaves if its process is killed. */
+/** Matches the temporary files that `writeAtomic` leaves if its process is killed. */
 const DRAFT = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
-const ASIDE = '.pruned.new'; // a backup skips names that end in `.new`
+const ASIDE = '.pruned.new'; // suffix of a blob about to be deleted; backups skip names ending in `.new`
 
 export interface BlobSweep {
-  /** The store. */
+  /** Path of the store. */
   readonly path: string;
-  /** Blobs that were written or written again since then stay. */
+  /** Blobs written or rewritten at or after this time are kept. */
   readonly before: number;
-  /** These go even if they are newer, unless they were stored again since `erased.since`. */
+  /** Blobs to remove even if they are newer than `before`, unless they were stored again after `since`. */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
-  /** For a dry run: nothing is removed, and this pruning is taken as done. */
+  /** For a dry run: nothing is removed, and this pruning is assumed to have been applied. */
   readonly assume: PruneRecord | null;
 }
 
@@ -55,7 +55,7 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   if (unused.size > 0)
     withSnapshot(path, (database) => {
       for (const text of textsOf(database, path, assume)) {
-        if (isSealed(text)) unused.clear(); // references cannot be read without the key
+        if (isSealed(text)) unused.clear(); // references in encrypted values are unreadable, so keep everything
         else mark(text);
         if (unused.size === 0) break;
       }
@@ -66,7 +66,8 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
     if (!isOld(name, file)) continue;
     const { size } = statSync(file);
     if (assume === null) {
-      // A host that stores the same bytes again either refreshed the time before the rename, or finds no file and writes one.
+      // Rename, then check the time again. A host that stores the same bytes has either touched the file first or will write a
+      // new one.
       renameSync(file, file + ASIDE);
       if (!isOld(name, file + ASIDE)) {
         renameSync(file + ASIDE, file);
@@ -80,12 +81,12 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   return swept;
 }
 
-/** Whatever in a text may name a blob. In packed writes a hash may directly follow a key that ends in hexadecimal digits. */
+/** Returns every possible blob hash in a text. In packed writes, a hash may directly follow a key that ends in hex digits. */
 export function blobNamesIn(text: string): readonly string[] {
   return (text.match(/[0-9a-f]{64,}/g) ?? []).flatMap((run) => [run.slice(0, 64), run.slice(-64)]);
 }
 
-/** `repair` puts back what a killed sweep had moved aside. */
+/** Lists the blob hashes. If `repair` is set, it also restores files that an interrupted sweep had renamed. */
 function listBlobs(directory: string, files: readonly string[], repair: boolean): readonly string[] {
   const names = new Set<string>();
   for (const file of files) {

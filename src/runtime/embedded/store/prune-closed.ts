@@ -1,4 +1,4 @@
-/** Prunes or changes a store that no host has open, by opening it as its host would. */
+/** Prunes or modifies a store whose host is not running, by opening it as the host would. */
 import { DatabaseSync } from 'node:sqlite';
 import { canonicalJson, idSource, type Json } from '../../../core/kernel/index.ts';
 import type { PruneRecord } from '../../../core/ports/history.ts';
@@ -13,11 +13,11 @@ import { SqliteStore } from './sqlite-store.ts';
 /** A store that a command has opened in place of its host. */
 export interface ClosedStore {
   readonly store: SqliteStore;
-  /** Resolves once it is durable. */
+  /** Resolves once the commit is durable. */
   readonly commit: (writes: readonly RecordWrite[], entries: readonly AuditEntry[]) => Promise<void>;
 }
 
-/** Rejects with `StoreError`, `busy` if a process has the store open. */
+/** Records a pruning and waits for it to finish. Rejects with `StoreError`, with code `busy` if the store is in use. */
 export function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
   const entry = ledgerLengthOf(path);
   return withClosedStore(path, witness, async (closed) => {
@@ -26,7 +26,7 @@ export function pruneClosed(path: string, witness: WitnessPlace, record: PruneRe
   });
 }
 
-/** Loads no record. Rejects like `pruneClosed`. */
+/** Opens the store without loading its records, and closes it after `use`. Rejects like `pruneClosed`. */
 export async function withClosedStore<T>(
   path: string,
   witness: WitnessPlace,
@@ -62,12 +62,12 @@ export async function withClosedStore<T>(
   }
 }
 
-/** Whether the file can return free pages while its host runs. One that was created before layout 4 cannot, until it is rebuilt. */
+/** Whether the file can shrink while its host runs. A file created before layout 4 cannot, until it is rebuilt. */
 export function canShrink(path: string): boolean {
   return withSnapshot(path, (database) => database.prepare('PRAGMA auto_vacuum').get()!['auto_vacuum'] !== 0);
 }
 
-/** Rewrites the file so that it can shrink. It needs free disk space for a copy of what is left; a failure changes nothing. */
+/** Rewrites the file so that it can shrink. It needs disk space for a copy of the live data. A failure changes nothing. */
 export function rebuildStore(path: string): void {
   const database = new DatabaseSync(path, { timeout: 5000 });
   try {

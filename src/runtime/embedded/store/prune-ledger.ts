@@ -1,17 +1,17 @@
-/** Selects the ledger entries that a pruning removes, wherever they are stored. */
+/** Selects the ledger entries that a pruning removes, independent of where they are stored. */
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import { bufferOf } from './history-blocks.ts';
 import { addEntryKeys } from './history-index.ts';
 import type { StoredEntry } from './segment.ts';
 
-/** So that a record fits one request to a live host. The shortest ranges wait for the next pruning. */
+/** Keeps the prune record small enough for one request to a running host. The shortest ranges wait for the next pruning. */
 const RANGES_MAX = 2000;
 
 export interface LedgerStorage {
-  /** The disk space that pruning this entry frees. */
+  /** Returns the disk space that pruning this entry frees. */
   bytesOf(entry: StoredEntry): number;
-  /** The entry with its body in plain text. */
+  /** Returns the entry with its body decrypted. */
   decrypt?(entry: StoredEntry): StoredEntry;
 }
 
@@ -22,16 +22,16 @@ export class LedgerPruning {
   readonly #ranges: { from: number; to: number }[] = [];
   readonly #counts = { keptOpen: 0, keptDamaged: 0, bytes: 0 };
 
-  /** `open` holds the index keys of unfinished work. */
+  /** `open` has the index keys of unfinished work, whose entries are kept. */
   constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage) {
     this.#before = before;
     this.#open = open;
     this.#storage = storage;
   }
 
-  /** Takes the entries that are not pruned yet, in order. Returns false at the first one that is too recent. */
+  /** Takes the unpruned entries in order. Returns false at the first one that is too recent. */
   next(entry: StoredEntry, isDamaged: boolean): boolean {
-    // Pruning a changed entry would destroy the evidence, and the ledger would verify again.
+    // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again.
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(bufferOf(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) return true;
@@ -45,7 +45,7 @@ export class LedgerPruning {
     return true;
   }
 
-  /** The whole plan, with what is removed from the journal. */
+  /** Returns the complete plan, including what is removed from the journal. */
   finish(journal: Pick<PrunePlan, 'commits' | 'bytes'>): PrunePlan {
     const pruned = this.#ranges
       .toSorted((a, b) => b.to - b.from - (a.to - a.from))
@@ -69,7 +69,7 @@ export class LedgerPruning {
   }
 }
 
-/** The history of the keys, and every erasure or pruning with the entries whose bodies are gone. */
+/** Verification needs the membership entries, the records of erasures and prunings, and the entries whose bodies were erased. */
 function isNeededToVerify({ header, body }: StoredEntry): boolean {
   return body === null || header[1] === LEDGER_KINDS.membership || header[1] === LEDGER_KINDS.erasure;
 }

@@ -1,4 +1,4 @@
-/** Decides what a pruning removes, from one snapshot of a store, and changes nothing. */
+/** Plans which old ledger entries and journal rows a pruning removes. It reads one snapshot of the store and changes nothing. */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
@@ -13,7 +13,7 @@ import { addKeptCommits, keptRows, openKeys, timeOf } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { entriesOf, Segments } from './segment.ts';
 
-/** Throws `StoreError`. */
+/** Plans the removal of history older than `before`. Throws `StoreError`. */
 export function planPrune(path: string, before: number): PrunePlan {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
@@ -61,7 +61,7 @@ function planJournal(
   const sql = 'SELECT id, first_at AS since, length(data) * 1.0 / bytes AS ratio FROM archive WHERE kind > 0 AND first_at < ?';
   for (const { id, since, ratio } of hasArchive(database) ? database.prepare(sql).all(before) : [])
     count(readJournalBlock(database, Number(id)), Number(since), Number(ratio));
-  // Rows that are not in a block yet are counted in the groups that they will form.
+  // Count the rows that are not archived yet in the same batches in which they will be archived.
   let rows: JournalRow[] = [];
   let bytes = 0;
   const flush = (): void => {

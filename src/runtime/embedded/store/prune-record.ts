@@ -1,4 +1,4 @@
-/** The ledger entry that records a pruning, and the rules for what a pruning keeps. */
+/** The ledger entry that records a pruning (deletion of old history), and the rules for what a pruning keeps. */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
 import { bufferOf } from './history-blocks.ts';
@@ -8,7 +8,7 @@ import { type JournalRow, parseInputs } from './journal-rows.ts';
 
 type Range = PruneRecord['pruned'][number];
 
-/** The records that stand for unfinished work. */
+/** The tables whose records represent unfinished work. */
 export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = [
   ['flow', 'item'],
   ['flow', 'outbound'],
@@ -17,7 +17,7 @@ export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = 
   ['host', 'peer-outbox'],
   ['host', 'dead'],
 ];
-/** A dead letter holds its message as text, so the quotes may be escaped. */
+/** A dead letter contains its message as a JSON string, so the quotes may be escaped. */
 const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
 
 export function isPruneRecord(value: unknown): value is PruneRecord {
@@ -27,7 +27,9 @@ export function isPruneRecord(value: unknown): value is PruneRecord {
   return isCount(before) && Array.isArray(pruned) && pruned.every(isRange);
 }
 
-/** Null for any other body, and for ranges that reach the entry's own index. */
+/**
+ * Parses the body of the entry at the given index. Returns null unless it is a prune record whose ranges all precede that entry.
+ */
 export function parsePruneRecord(body: Uint8Array, own: number): PruneRecord | null {
   try {
     const value: unknown = JSON.parse(bufferOf(body).toString());
@@ -37,7 +39,7 @@ export function parsePruneRecord(body: Uint8Array, own: number): PruneRecord | n
   }
 }
 
-/** A set of entry indexes. */
+/** A set of entry indexes, stored as sorted half-open ranges. */
 export class Ranges {
   readonly #ranges: [from: number, to: number][] = [];
 
@@ -49,7 +51,7 @@ export class Ranges {
     }
   }
 
-  /** The lowest index from `index` on that is not in the set. */
+  /** Returns the lowest index at or after `index` that is not in the set. */
   firstOutside(index: number): number {
     let [low, high] = [0, this.#ranges.length];
     while (low < high) {
@@ -65,7 +67,7 @@ export class Ranges {
   }
 }
 
-/** The index keys of open messages and dead letters. Their history is not pruned. */
+/** Returns the index keys of unfinished messages and dead letters, whose history is not pruned. */
 export function openKeys(
   database: DatabaseSync,
   { realm, host }: { readonly realm: string; readonly host: string },
@@ -81,14 +83,14 @@ export function openKeys(
   return keys;
 }
 
-/** For one record of the `OPEN_TABLES`. */
+/** Adds the index keys of one record from `OPEN_TABLES`. */
 export function addOpenKeys(table: string, key: string, value: string, keys: Set<string>): void {
   addIds(key, keys);
   for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
   if (table === 'dead') keys.add(letterKey(key));
 }
 
-/** The rows that a pruning keeps. A row without inputs has the time of the row before it; `since` is the time before the first. */
+/** Selects the journal rows to keep. A row without a time inherits that of the previous row, or `since` for the first. */
 export function keptRows(
   rows: Iterable<JournalRow>,
   since: number,
@@ -105,12 +107,12 @@ export function keptRows(
   return { kept, removed, removedBytes };
 }
 
-/** Adds the commits among these kept rows that are older than `before`, by the ids of their digests, which have to stay too. */
+/** Adds the digest entry ids of the kept rows that are older than `before`, because those ledger entries must be kept too. */
 export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
   for (const row of kept) if ((timeOf(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
 }
 
-/** Of its digest, or else of its last input. */
+/** Returns the time of a row's digest, or else of its last input. */
 export function timeOf(row: JournalRow): number | undefined {
   try {
     const { at, inputs } = parseInputs(row);
@@ -120,7 +122,7 @@ export function timeOf(row: JournalRow): number | undefined {
   }
 }
 
-/** The writes count too: the commit that queues a message for an agent has the input of another one. */
+/** Writes are searched too, because the commit that queues a message may have been caused by a different message. */
 function mentions({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
   if (open.size === 0) return false;
   const ids = new Set<string>();

@@ -1,4 +1,4 @@
-/** Entry of the thread that plans a pruning, sweeps blobs or scrubs a search index: one request in, one answer out. */
+/** The entry point of a worker thread that handles one request: plan a pruning, sweep blobs, or scrub a search index. */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { StoreError } from '../../../core/ports/store.ts';
 import { storeError } from './database.ts';

@@ -1,6 +1,6 @@
 /**
- * A store file seen from outside: what was committed, when last, and by whom, without a live host and without writing to it.
- * Works on what a killed process left behind: its WAL is read, never folded into the file. Synchronous, for short programs.
+ * Read-only access to a store file, which needs no running host. It also works on the files of a killed process, whose
+ * write-ahead log is read but never checkpointed. All functions are synchronous, for use in short-lived commands.
  */
 import { copyFileSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,16 +18,16 @@ export interface StoreReading {
   readonly realm: string;
   readonly host: string;
   readonly incarnation: number;
-  /** Sorted by room, table, key (code units). */
+  /** Sorted by actor, table and key, in UTF-16 order. */
   readonly records: readonly StoredWrite[];
-  /** Host time of the last commit; of the first opening when there was none. */
+  /** Host time of the last commit, or of the first opening if there was none. */
   readonly asOf: Millis;
-  /** The process that holds the file; null when nobody does, also when its owner died. */
+  /** The pid of the live process that has the file open, or null. */
   readonly owner: number | null;
   readonly ledgerLength: number;
 }
 
-/** Throws `StoreError`: `failed` when there is no file, `corrupt` when it cannot be read. */
+/** Reads the records. Throws `StoreError`, with code `failed` if the file is missing and `corrupt` if it cannot be read. */
 export function readStore(path: string, only: Tables | null = null): StoreReading {
   return withSnapshot(path, (database) => readingOf(database, path, only));
 }
@@ -56,7 +56,7 @@ export function readingOf(database: DatabaseSync, path: string, only: Tables | n
   };
 }
 
-/** Host time of the last commit, without reading a record; 0 where there is no store yet. Throws `StoreError`. */
+/** Returns the host time of the last commit, or 0 if the store does not exist yet. Throws `StoreError`. */
 export function committedAt(path: string): Millis {
   if (!existsSync(path)) return 0;
   return withSnapshot(path, (database) => Number(database.prepare('SELECT committed_at FROM host').get()?.['committed_at'] ?? 0));
@@ -66,11 +66,13 @@ export interface StoreLook {
   readonly realm: string;
   readonly host: string;
   readonly asOf: Millis;
-  /** The process that opened it and has not closed it. */
+  /** The process that opened the store and has not closed it, if any. */
   readonly opened: { readonly pid: number; readonly alive: boolean } | null;
 }
 
-/** Whose store it is and who has it open, without reading a record; null where its host never finished opening it. Throws `StoreError`. */
+/**
+ * Returns the store's host and current owner without reading records, or null if it was never initialized. Throws `StoreError`.
+ */
 export function lookAtStore(path: string): StoreLook | null {
   return readFrom(path, (database) => {
     if (layoutOf(database, path) === 0) return null;
@@ -91,7 +93,7 @@ export class EmptyStoreError extends StoreError {
 const READ_ONLY = 8;
 const CANNOT_OPEN = 14;
 
-/** One consistent view, also beside a writing host. */
+/** Runs a callback on one consistent snapshot of a store, even while a host is writing to it. */
 export function withSnapshot<T>(path: string, look: (database: DatabaseSync) => T): T {
   if (!existsSync(path)) throw new StoreError('failed', `there is no store at ${path}: nothing was run here, or it was dropped`);
   return readFrom(path, (database) => {
@@ -101,7 +103,7 @@ export function withSnapshot<T>(path: string, look: (database: DatabaseSync) => 
   });
 }
 
-/** Any SQLite file that others may be writing. Throws `StoreError`. */
+/** Runs a callback on a snapshot of any SQLite file that other processes may be writing. Throws `StoreError`. */
 export function readFrom<T>(path: string, look: (database: DatabaseSync) => T): T {
   try {
     return lookAt(path, look);
@@ -109,7 +111,7 @@ export function readFrom<T>(path: string, look: (database: DatabaseSync) => T): 
     const code = ((error as { errcode?: number }).errcode ?? 0) & 0xff;
     if (code !== READ_ONLY && code !== CANNOT_OPEN) throw storeError(path, error);
   }
-  // SQLite reads a WAL only through a shared-memory file, which it cannot make in a directory it may not write to.
+  // SQLite needs a shared-memory file to read a WAL, and cannot create one in a read-only directory, so read a copy.
   const beside = join(tmpdir(), temporaryName());
   mkdirSync(beside, { mode: 0o700 });
   try {

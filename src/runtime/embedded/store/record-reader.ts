@@ -1,4 +1,4 @@
-/** Reads records of one host through the primary key, so that the cost follows what is returned and not the size of the table. */
+/** Reads one host's records through the primary key, so that the cost depends on the size of the result and not of the table. */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import type { RecordPage } from './messages.ts';
@@ -49,7 +49,7 @@ export class RecordReader {
     return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({ room, table, key, version, value }));
   }
 
-  /** All records except those of the `cold` tables, which are not visited. In pages, so that this thread's heap stays small. */
+  /** Yields all records except those of the `cold` tables, in pages, so that this thread's heap stays small. */
   *pagesExcept(cold: readonly TableName[]): Iterable<RecordPage> {
     const all = this.#database.prepare(`SELECT key, version, value ${OF_TABLE}`);
     for (const [room, table] of this.#tables()) {
@@ -64,7 +64,7 @@ export class RecordReader {
     }
   }
 
-  /** One index seek for each table. */
+  /** Lists the tables, with one index seek for each. */
   #tables(): readonly TableName[] {
     const first = (where: string): StatementSync =>
       this.#database.prepare(`SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`);

@@ -1,24 +1,30 @@
 /**
- * Erasing for good, and changing keys, in a store that nobody has open. An erased value leaves its bytes in the write-ahead log and in
- * every copy of the file: so what stays of its segment is written again under a new key, and the old key is dropped. Only then goes
- * the record that asked for it: cut short at any step, all of it is done again. Where nothing is sealed there is no key to drop; then
- * the file itself holds nothing any more, and older copies do. What the ledger said before anything was sealed is erased, its proofs stay.
+ * Permanent erasure and key rotation for a closed store, whose records are encrypted per segment (see `sealed-store.ts`). A
+ * deleted value survives in the write-ahead log and in every copy of the file. So the rest of its segment is rewritten under a
+ * new key, and the old key is destroyed. The record that requested the erasure is deleted last, so an interrupted renewal is
+ * repeated in full.
+ *
+ * An unencrypted store has no key to destroy: the data is gone from the file, but remains in older copies. In an encrypted store,
+ * ledger bodies written before encryption was enabled are erased too, and their proofs stay valid.
  */
 import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
 import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import { liesOpen, SealedStore, type SegmentKeys, type SegmentOf, unsealed } from './sealed-store.ts';
 import { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 
-const TOGETHER = 1000; // records of one commit, entries of one reading
+const TOGETHER = 1000; // records per commit, and entries per read
 
 export interface Renewal {
-  /** Whose keys are to be changed. */
+  /** The segments whose keys are rotated. */
   readonly segments: ReadonlySet<string>;
-  /** What goes with it. */
+  /** The records to delete. */
   readonly drop: readonly StoredWrite[];
 }
 
-/** Rejects with `StoreError`: `busy` where somebody has it open. `choose` sees the records as they were written, except `unread`. */
+/**
+ * `choose` receives the decrypted records, except those of the `unread` tables, and returns what to renew. Rejects with
+ * `StoreError`, with code `busy` if the store is in use.
+ */
 export async function renewStore(
   options: Pick<SqliteStoreOptions, 'path' | 'realm' | 'host'>,
   sealing: { readonly keys: SegmentKeys; readonly segmentOf: SegmentOf } | null,
@@ -58,11 +64,11 @@ export async function renewStore(
     keys?.retire(...segments);
     await commit(drop.map((each) => ({ ...each, value: null })));
   } finally {
-    await new Promise<void>((resolve) => file.close(resolve)); // the last to close folds the write-ahead log into the file
+    await new Promise<void>((resolve) => file.close(resolve)); // the last connection to close checkpoints the write-ahead log
   }
 }
 
-/** Entries whose words were written before anything was sealed. */
+/** Yields the indexes of ledger entries whose bodies were written before encryption was enabled. */
 async function* openWords(file: SqliteStore): AsyncGenerator<readonly number[]> {
   for (let at = 0, entries = await read(file, 0); entries.length > 0; entries = await read(file, at)) {
     at = entries.at(-1)!.index + 1;

@@ -1,4 +1,4 @@
-/** Prunes the store of an open host: when `skein prune` asks, and periodically if the host has a `retention` option. */
+/** Prunes the store of a running host: on request from `skein prune`, and periodically if the host has a `retention` option. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { is, type Json, type OptionRule } from '../../../core/kernel/index.ts';
 import type { PrunePlan } from '../../../core/ports/history.ts';
@@ -10,7 +10,7 @@ import { onPruneThread } from './history.ts';
 import { isPruneRecord } from './prune-record.ts';
 import { lookAtStore, withSnapshot } from './reading.ts';
 
-/** A running activity may have stored a blob that no record names yet. */
+/** Newer blobs are never swept, because a running activity may have stored one that no record refers to yet. */
 export const LIVE_BLOB_AGE_MS_MIN: number = 3_600_000;
 const INTERVAL_MS = { min: 1000, max: 3_600_000, first: 5000 } as const;
 const POLL_MS = 50;
@@ -18,20 +18,20 @@ const STALL_MS_MAX = 60_000;
 
 /** How long a host keeps its history. */
 export interface Retention {
-  /** Journaled inputs, ledger entries and unreferenced blobs that are older than this are deleted, except those of open messages. */
+  /** Journaled inputs, ledger entries and unreferenced blobs older than this are deleted, except those of unfinished messages. */
   readonly maxAgeMs: number;
 }
 
-/** The rule for a `retention` option. */
+/** The validation rule for a `retention` option. */
 export const aRetention: OptionRule = is.shape({ maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)) });
 
 export interface HostPruner {
-  /** For the host's control socket. */
+  /** Command handlers for the host's control socket. */
   readonly commands: { readonly prune: (request: ControlRequest) => Promise<ControlAnswer> };
   close(): Promise<void>;
 }
 
-/** `audit` appends an entry to the host's ledger. A periodic pruning that fails is a process warning, and is tried again. */
+/** `audit` appends an entry to the host's ledger. A periodic pruning that fails emits a process warning and is retried. */
 export function hostPruner(path: string, audit: (entry: AuditEntry) => void, retention: Retention | undefined): HostPruner {
   const stop = new AbortController();
   const record = (body: unknown): void => audit({ kind: 'erasure', body: body as Json });
@@ -52,7 +52,7 @@ export function hostPruner(path: string, audit: (entry: AuditEntry) => void, ret
   };
 }
 
-/** The number of ledger entries now. A pruning that is requested afterwards has at least this index. */
+/** Returns the current number of ledger entries. A pruning requested afterwards is recorded at this index or later. */
 export function ledgerLengthOf(path: string): number {
   return withSnapshot(path, (database) =>
     Number(database.prepare('SELECT ledger_length FROM host').get()?.['ledger_length'] ?? 0),
@@ -87,7 +87,7 @@ const PROGRESS = `
     (SELECT max(id) FROM archive) AS last, (SELECT page_count FROM pragma_page_count) AS pages
 `;
 
-/** Calls `expire` from time to time with the start of the retention period. Returns the function that stops it. */
+/** Periodically calls `expire` with the start of the retention period. Returns a function that stops it. */
 export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (before: number) => void): () => void {
   const once = (): void => {
     try {

@@ -1,12 +1,14 @@
 /**
- * A store whose file can be read by nobody without its keys: values of chosen tables and the words of the ledger are sealed below
- * the port, so rooms and index know nothing of it. The ledger hashes what is written, so it is verified without a key. Every segment
- * (a scope of memory) has a data key of its own, kept in a small file beside the store and wrapped by a master key that is never
- * written. Rotating the master wraps the data keys anew; rotating a segment gives it a new key, and what is written from then on is
- * under that one; erasing a segment drops its keys, and with them every copy of what they sealed, in backups too.
+ * A `Store` wrapper that encrypts ("seals") the values of chosen tables and the bodies of ledger entries, transparently to actors
+ * and indexes. The ledger hashes the ciphertext, so it can be verified without a key.
  *
- *   value    "sealed.1.<key>.<base 64 of nonce, ciphertext and tag>"; room, table and record key are covered, of a body its entry's id
- *   keys     { segment: { key number: base 64 of nonce, wrapped key and tag } }
+ * Each segment (a memory scope) has its own data key, kept in a small file beside the store and wrapped by a master key that is
+ * never stored. Rotating the master key rewraps the data keys. Rotating a segment gives it a new key for later writes. Erasing a
+ * segment destroys its keys, which makes every copy of its data unreadable, including backups.
+ *
+ *   value   "sealed.1.<key number>.<base64 of nonce, ciphertext and tag>"
+ *           The associated data is the actor, table and record key, or the id of the ledger entry.
+ *   keys    { segment: { key number: base64 of nonce, wrapped key and tag } }
  */
 import { randomBytes, scryptSync } from 'node:crypto';
 import { closeSync, existsSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs';
@@ -31,21 +33,21 @@ import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
 
 const NONCE_BYTES = 12;
 const MARK = 'sealed.1.';
-const LEDGER = 'ledger'; // what `SegmentOf` is asked about for a body, with its kind and id
+const LEDGER = 'ledger'; // passed in place of the actor for a ledger entry, followed by its kind and id
 const READ_BY_VERIFIERS: ReadonlySet<LedgerDraft['kind']> = new Set(['membership', 'erasure']);
 
-/** Names the segment of a record; null: it stays readable. */
+/** Returns the segment of a record, or null if the record is not encrypted. */
 export type SegmentOf = (room: string, table: string, key: string) => string | null;
 
 export interface SegmentKeysOptions {
   readonly path: string;
-  /** 32 bytes, from wherever the operator keeps it. */
+  /** The 32-byte master key, supplied by the operator. */
   readonly master: Uint8Array;
 }
 
-const masters = new Map<string, Uint8Array>(); // one takes fifty milliseconds on purpose, and a command needs it several times
+const masters = new Map<string, Uint8Array>(); // a cache, because scrypt takes 50 ms and a command needs the key several times
 
-/** The master key that a passphrase stands for; `name`: of whose keys, so that two are never under the same one. */
+/** Derives a master key from a passphrase. `name` is the salt, so different stores never share a master key. */
 export function masterOf(passphrase: string, name: string): Uint8Array {
   const key = `${name} ${passphrase}`;
   const master = masters.get(key) ?? scryptSync(passphrase, `skein ${name}`, 32);
@@ -57,10 +59,10 @@ export class SegmentKeys {
   readonly #path: string;
   #master: Uint8Array;
   readonly #keys = new Map<string, Map<number, Uint8Array>>();
-  /** False after a write that failed: some of them may be in no file. */
+  /** False after a failed write, when some keys may exist only in memory. */
   #isWritten = true;
 
-  /** Throws `StoreError` where the master key is not the one that wrapped them. */
+  /** Throws `StoreError` if the keys were wrapped by a different master key. */
   constructor({ path, master }: SegmentKeysOptions) {
     this.#path = path;
     this.#master = master;
@@ -87,12 +89,12 @@ export class SegmentKeys {
     else if (!this.#isWritten) this.#write();
     const keys = this.#keys.get(segment)!;
     const number = Math.max(...keys.keys());
-    const nonce = randomBytes(NONCE_BYTES); // one key seals far below 2^32 values before its segment is rotated
+    const nonce = randomBytes(NONCE_BYTES); // a random nonce is safe, because a key encrypts far fewer than 2^32 values
     const sealed = sealAtRest(keys.get(number)!, nonce, utf8(associated), utf8(text));
     return `${MARK}${number}.${Buffer.from(concat(nonce, sealed)).toString('base64')}`;
   }
 
-  /** Null where the key was erased, or a bit of it is another. */
+  /** Decrypts a value. Returns null if its key was erased or authentication fails. */
   open(segment: string, associated: string, sealed: string): string | null {
     const end = sealed.indexOf('.', MARK.length);
     const key = this.#keys.get(segment)?.get(Number(sealed.slice(MARK.length, end)));
@@ -102,7 +104,7 @@ export class SegmentKeys {
     return text === null ? null : fromUtf8(text);
   }
 
-  /** A key that was drawn elsewhere and is to be kept with these: the one of this name, or else what `bring` brings. */
+  /** Returns the key stored under `name`. If there is none, it stores and returns the one that the callback supplies. */
   hold(name: string, bring: () => Uint8Array): Uint8Array {
     const known = this.#keys.get(name)?.get(1);
     if (known !== undefined) return known.slice();
@@ -116,7 +118,7 @@ export class SegmentKeys {
     return this.#keys.keys();
   }
 
-  /** What is written from now on is under a new key; older values stay readable. */
+  /** Adds a new key for later writes to each segment. Older values stay readable. */
   rotate(...segments: readonly string[]): void {
     for (const segment of segments) {
       const keys = this.#keys.get(segment) ?? new Map<number, Uint8Array>();
@@ -126,7 +128,7 @@ export class SegmentKeys {
     this.#write();
   }
 
-  /** Drops all keys but the newest: what is still under them is gone, in every copy. */
+  /** Destroys all but the newest key of each segment. Data still encrypted under them becomes unreadable in every copy. */
   retire(...segments: readonly string[]): void {
     for (const segment of segments) {
       const keys = this.#keys.get(segment);
@@ -140,20 +142,20 @@ export class SegmentKeys {
     this.#write();
   }
 
-  /** Nobody reads what this segment held, on this disk or in any copy of it. */
+  /** Destroys all keys of a segment, which makes its data unreadable in every copy. */
   erase(segment: string): void {
     for (const key of this.#keys.get(segment)?.values() ?? []) key.fill(0);
     this.#keys.delete(segment);
     this.#write();
   }
 
-  /** The data keys stay, under another master. */
+  /** Wraps the same data keys under a new master key. */
   rewrap(master: Uint8Array): void {
     this.#master = master;
     this.#write();
   }
 
-  /** Whole or not at all, and on the disk before anything is sealed with what is new in it. */
+  /** Writes the key file atomically and durably. It must succeed before a new key encrypts anything. */
   #write(): void {
     this.#isWritten = false;
     const wrapped: Record<string, Record<string, string>> = {};
@@ -166,12 +168,12 @@ export class SegmentKeys {
       }
     }
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
-    // The file that it replaces has the keys that were dropped: its blocks are overwritten while somebody still knows them.
+    // The old file contains the destroyed keys. Keep it open, so that its blocks can be overwritten after the rename.
     const before = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
     try {
-      // A fixed temporary name, so that no copy that a crash left keeps a key that is dropped later.
+      // Use a fixed temporary name, so that a file left by a crash cannot preserve a key that is destroyed later.
       writeAtomicSync(this.#path, canonicalJson(wrapped), { flush: true, mode: 0o600, temporary: `${this.#path}.new` });
-      syncPathSync(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
+      syncPathSync(dirname(this.#path)); // otherwise a power failure could restore the old file after it is zeroed
       this.#isWritten = true;
       if (before === null) return;
       writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
@@ -186,7 +188,7 @@ export class SealedStore implements Store {
   readonly #store: Store;
   readonly #keys: SegmentKeys;
   readonly #segmentOf: SegmentOf;
-  /** Whether something that belongs sealed was written before it was, and lies open. */
+  /** True if the store had plaintext records that should be encrypted, written before encryption was enabled. */
   exposed = false;
 
   constructor(store: Store, keys: SegmentKeys, segmentOf: SegmentOf) {
@@ -215,7 +217,7 @@ export class SealedStore implements Store {
       const asked = parts.map(({ query }) => query);
       this.#store.readRecords(asked, (error, stored) => {
         if (error !== null) return done(error, []);
-        // Records whose key was erased are left out, and a short page would read as the last one.
+        // Records whose key was erased are skipped. Refill such pages, because the caller takes a short page for the last one.
         const short = parts.flatMap(({ query, answer }, i) => {
           const rows = stored[i]!;
           const readable = unsealed(rows, this.#keys, this.#segmentOf);
@@ -251,7 +253,7 @@ export class SealedStore implements Store {
   }
 }
 
-/** Records as rooms wrote them; what was erased with its key is not among them. */
+/** Decrypts records, omitting those whose key was erased. */
 export function unsealed(records: readonly StoredWrite[], keys: SegmentKeys, segmentOf: SegmentOf): readonly StoredWrite[] {
   return records.flatMap((record) => {
     const { room, table, key, value } = record;
@@ -261,7 +263,7 @@ export function unsealed(records: readonly StoredWrite[], keys: SegmentKeys, seg
   });
 }
 
-/** Words of a ledger entry that stood there before anything was sealed. */
+/** Whether a ledger entry has a plaintext body that should be encrypted, written before encryption was enabled. */
 export function liesOpen({ header, body }: LedgerEntry): boolean {
   const kind = decodeLedgerHeader(header)?.kind;
   return body !== null && kind !== undefined && !READ_BY_VERIFIERS.has(kind) && !isSealed(fromUtf8(body));

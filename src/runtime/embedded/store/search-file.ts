@@ -1,4 +1,4 @@
-/** The message index of a store file, in a database beside it, so that indexing never holds up a commit. */
+/** The message search index of a store, kept in a separate database beside it so that indexing never delays a commit. */
 import { closeSync, constants, existsSync, fchownSync, openSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -17,10 +17,11 @@ import { POSITIONS_PER_MS } from './search-tables.ts';
 const SEARCH_FILE = 'search.db';
 const FORMAT = 1;
 const BUSY_MS = 120_000; // another process may be rewriting the file after an erasure
-const DELETES_MAX = 2000; // between two turns of the event loop
+const DELETES_MAX = 2000; // rows deleted per event loop turn
+/** SQLITE_CORRUPT and SQLITE_NOTADB. */
 const DAMAGE_CODES: ReadonlySet<number> = new Set([11, 26]);
 const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
-// FTS5 appends sorted segments, whereas a B-tree of terms would dirty a page for each.
+// Terms are stored in FTS5, which appends sorted segments. A B-tree would dirty one page per term.
 const TABLES = `
   CREATE TABLE head (revision INTEGER NOT NULL, at INTEGER NOT NULL, pruned INTEGER NOT NULL, state TEXT) STRICT;
   INSERT INTO head VALUES (0, 0, 0, NULL);
@@ -30,18 +31,18 @@ const TABLES = `
   CREATE VIRTUAL TABLE term USING fts5 (terms, content = '', contentless_delete = 1, detail = none, tokenize = ascii);
   PRAGMA user_version = ${FORMAT}`;
 
-/** The index of the store at `store`. Its file is created on first use. */
+/** Returns the index of the store at the path `store`. Its file is created on first use. */
 export function searchFile(store: string): SearchTables {
   const journal = (cursor: string | null): Promise<JournalPage> => nextTurn().then(() => readJournal(store, cursor));
   return new SqliteSearch(join(dirname(store), SEARCH_FILE), journal, dataKeyOf(dirname(store)));
 }
 
-/** An index of the same journal for a reader that cannot write. It lasts until it is closed. */
+/** Returns a temporary in-memory index of the same journal, for a reader without write access. */
 export function searchInMemory(stored: SearchTables): SearchTables {
   return new SqliteSearch(':memory:', (cursor) => stored.journal(cursor), null);
 }
 
-/** Does nothing if the store has no index. */
+/** Applies a change to the index. Does nothing if the store has none. */
 export async function changeSearchFile(store: string, change: (tables: SearchTables) => Promise<void>): Promise<void> {
   const path = join(dirname(store), SEARCH_FILE);
   if (!existsSync(path)) return;
@@ -49,7 +50,7 @@ export async function changeSearchFile(store: string, change: (tables: SearchTab
   try {
     await change(tables);
   } catch (error) {
-    if (existsSync(path)) throw error; // a damaged file was deleted, with everything that it held
+    if (existsSync(path)) throw error; // otherwise the file was damaged and deleted, so nothing is left to change
   } finally {
     tables.close();
   }
@@ -143,7 +144,7 @@ class SqliteSearch implements SearchTables {
     return this.#use((database) => transaction(database, () => change(database)));
   }
 
-  /** Waits for a lock without blocking the thread, which a fleet may share. */
+  /** Runs a callback, retrying while the file is locked. It polls instead of blocking, because a fleet may share this thread. */
   async #use<T>(use: (database: DatabaseSync) => T): Promise<T> {
     for (const deadline = performance.now() + BUSY_MS; ;) {
       try {
@@ -162,7 +163,7 @@ class SqliteSearch implements SearchTables {
 }
 
 function open(path: string): DatabaseSync {
-  // Closing a descriptor drops all of this process's locks on the file, so an existing one is left to SQLite.
+  // Closing a descriptor releases all of this process's locks on the file, so only SQLite may open an existing one.
   if (path !== ':memory:' && !existsSync(path)) createFile(path);
   const database = new DatabaseSync(path);
   try {
@@ -177,7 +178,7 @@ function open(path: string): DatabaseSync {
   }
 }
 
-/** A search by root must not leave a file from which the fleet's own user cannot erase. */
+/** Creates the file with the directory's owner, so that a search by root leaves a file from which the fleet's user can erase. */
 function createFile(path: string): void {
   const [{ uid, gid }, file] = [
     statSync(dirname(path)),

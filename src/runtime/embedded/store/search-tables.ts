@@ -1,12 +1,13 @@
 /**
- * The storage of a partition's message index, which is derived from its journal and can be deleted at any time. Rows are opaque here,
- * and terms are keyed hashes. Any process may advance the index: a write succeeds only on the revision that it was computed from.
+ * The storage interface of a partition's message search index, which is derived from the journal and can be deleted at any time.
+ * Rows are opaque at this level, and terms are keyed hashes. Any process may update the index, using optimistic concurrency: a
+ * write succeeds only on the revision that it was computed from.
  */
 import type { JournalRow } from './journal-rows.ts';
 
-/** A position is a time in these units, so that it is unique and sorts by time. */
+/** A row's position is its time in these units, which leaves room to make positions unique within a millisecond. */
 export const POSITIONS_PER_MS = 1024;
-/** Added to the position of an unfinished message, which sorts before all finished ones. */
+/** Added to the position of an unfinished message, so that it is listed before all finished ones. */
 export const OPEN_POSITION: number = 2 ** 52;
 
 export interface IndexHead {
@@ -21,7 +22,7 @@ export interface IndexHead {
 export interface IndexRow {
   readonly position: number;
   readonly id: string;
-  /** The key of its dead letter, which exempts the row from pruning. */
+  /** The key of the message's dead letter, if any, which exempts the row from pruning. */
   readonly letter: string | null;
   /** A JSON object, encrypted at rest if the store is. */
   readonly value: string;
@@ -56,14 +57,14 @@ export interface SearchTables {
   readonly name: string;
   journal(cursor: string | null): Promise<JournalPage>;
   head(): Promise<IndexHead>;
-  /** The highest positions first. */
+  /** Returns matching rows, highest position first. */
   find(query: IndexQuery): Promise<readonly IndexRow[]>;
   lookUp(column: 'id' | 'letter', values: readonly string[]): Promise<readonly IndexRow[]>;
-  /** False if the revision has changed. */
+  /** Returns false if the revision has changed. */
   write(change: IndexChange): Promise<boolean>;
-  /** Removes the messages that finished before this time. An index that has not reached it would miss commits, so it is emptied. */
+  /** Removes the messages that finished before this time. An index that lags behind it would miss commits, so it is emptied. */
   prune(before: number): Promise<void>;
-  /** Removes these messages. Call it once the journal no longer has them. */
+  /** Removes these messages. Call it after they have been erased from the journal. */
   erase(ids: readonly string[]): Promise<void>;
   close(): void;
 }

@@ -1,6 +1,7 @@
 /**
- * Ledger rows inside blocks. A pruned row keeps only its leaves, from which the root at any size can still be computed, and the few
- * inner nodes that reach back before its first entry. Its other nodes are computed when they are needed.
+ * Stores ledger segments (rows of consecutive entries) in compressed archive blocks. A pruned row keeps only its Merkle leaves,
+ * from which the root at any size can still be computed, and the few inner nodes that also cover earlier entries. Its other nodes
+ * are recomputed on demand.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { concat } from '../../../core/kernel/index.ts';
@@ -10,7 +11,7 @@ import { sha256Each } from '../crypto/sha256-many.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError, LEDGER_BLOCK, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 
-/** The columns of a row of `segment`. */
+/** A row of the `segment` table. `segment.ts` describes the columns. */
 export interface SegmentRow {
   readonly first: number;
   readonly count: number;
@@ -37,7 +38,7 @@ export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
   );
 }
 
-/** Throws `DamagedBlockError`. */
+/** Reads the rows of a block. Throws `DamagedBlockError`. */
 export function readSegments(database: DatabaseSync, block: number): readonly SegmentRow[] {
   return readBlock(database, block).map(({ numbers: [first, count, pruned], cells }): SegmentRow => {
     const [leaves = NOTHING, nodes = NOTHING, headers = NOTHING, hashes = NOTHING, ends = NOTHING, bodies = NOTHING] = cells;
@@ -70,14 +71,16 @@ export function prunedRow(rows: readonly Pick<SegmentRow, 'first' | 'count' | 'l
   };
 }
 
-/** The id of the block that holds an entry, if any block does. */
+/** Returns the id of the last ledger block that starts at or before an entry, or null. */
 export function blockAt(database: DatabaseSync, index: number): number | null {
   const sql = 'SELECT id FROM archive WHERE kind = ? AND first <= ? ORDER BY first DESC LIMIT 1';
   const found = database.prepare(sql).get(LEDGER_BLOCK, index);
   return found === undefined ? null : Number(found['id']);
 }
 
-/** The ids of the ledger's blocks in order, from the one that holds `index`. `live`: only those with entries that are not pruned. */
+/**
+ * Returns the ledger's block ids in order, from the block that contains `index`. With `live`, fully pruned blocks are skipped.
+ */
 export function ledgerBlocks(database: DatabaseSync, index: number, live: boolean): readonly number[] {
   const start = '(SELECT coalesce(max(first), 0) FROM archive WHERE kind = :kind AND first <= :index)';
   return database
@@ -86,7 +89,7 @@ export function ledgerBlocks(database: DatabaseSync, index: number, live: boolea
     .map(({ id }) => Number(id));
 }
 
-/** The byte offsets in `nodes` of the nodes that also cover leaves before the row. */
+/** Returns the byte offsets in `nodes` of the nodes that also cover leaves before the row. */
 function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): readonly number[] {
   const offsets: number[] = [];
   for (let level = 1, width = 2; width <= first + count; level++, width *= 2) {
@@ -97,7 +100,9 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
   return offsets;
 }
 
-/** The peaks before the row affect only the spanning nodes, which are then replaced by the stored ones. */
+/**
+ * Uses zeros for the subtrees before the row. They affect only the spanning nodes, which are then replaced by the stored ones.
+ */
 function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
   const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));
   const nodes = new MerkleRange(sha256, row.first, peaks).appendAll(row.leaves, LEDGER_HASH_BYTES, sha256Each);
