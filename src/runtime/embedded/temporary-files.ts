@@ -1,6 +1,6 @@
 /**
- * Temporary files and directories that may hold payloads. Each has its process in its name, so that another process can remove what
- * a crash has left and spare what is in use.
+ * Temporary files and directories that may contain payloads. Each name identifies the owning process, so that another process can
+ * remove what a crash left without touching what is in use.
  */
 import { existsSync, lstatSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,11 +9,14 @@ import { isAbandoned, temporaryName } from './process-identity.ts';
 
 export interface Draft {
   readonly path: string;
-  /** Call it also after the draft was renamed. */
+  /** Removes the file and its link. Call it even after the file was renamed. */
   remove(): void;
 }
 
-/** Names the draft of a file outside the state directory. A link in the system's temporary directory leads an erasure to it. */
+/**
+ * Returns a temporary path beside a target outside the state directory. A link in the system's temporary directory lets an
+ * erasure find it.
+ */
 export function draftBeside(target: string): Draft {
   const name = temporaryName();
   const path = resolve(dirname(target), name);
@@ -24,12 +27,12 @@ export function draftBeside(target: string): Draft {
     symlinkSync(path, link);
     paths.push(link);
   } catch {
-    // Writing the file requires neither a directory that can be listed nor a temporary one.
+    // Best effort: the file can be written even if its directory cannot be listed or there is no temporary directory.
   }
   return { path, remove: () => paths.forEach((one) => rmSync(one, { force: true })) };
 }
 
-/** Removes the temporary files that this account's dead processes have left in a directory. */
+/** Removes the temporary files that this user's dead processes left in a directory. */
 export function removeAbandonedFiles(directory: string): void {
   for (const entry of existsSync(directory) ? readdirSync(directory) : []) {
     const [name, path] = [entry.replace(/^link-/, ''), join(directory, entry)];

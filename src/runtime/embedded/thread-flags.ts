@@ -2,7 +2,10 @@
 
 const MODULE_FLAG = /^(?:--conditions|-C|--import|--require|-r|--disable-warning)(?:=|$)/;
 
-/** Threads inherit the flags of the process. Under `--input-type`, which only evaluated code may have, they could load no file. */
+/**
+ * Returns `Worker` options. Threads inherit the process's flags, but under `--input-type` they could not load a file. In that
+ * case only the flags for module loading and warnings are passed on.
+ */
 export function threadFlags(): { readonly execArgv?: string[] } {
   const flags = process.execArgv;
   if (!flags.some((flag) => flag.startsWith('--input-type'))) return {};

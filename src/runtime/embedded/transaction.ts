@@ -1,12 +1,13 @@
+/** Helpers for small SQLite files that several processes share: durable WAL mode, write transactions and error codes. */
 import type { DatabaseSync } from 'node:sqlite';
 
 export const SQLITE_BUSY = 5;
-const AGAIN_MS = 2; // the other one has one page to sync
-const WAL_PAGES = 128; // SQLite's default lets the log of each of these small files grow to 4 MB
+const AGAIN_MS = 2; // retry delay; the other process only has one page to sync
+const WAL_PAGES = 128; // SQLite's default would let the WAL of each small file grow to 4 MB
 
 /**
- * Makes a file one that processes share, with commits that survive a power cut. Of two who do so to a new file at the same instant
- * SQLite refuses one at once, whatever its time-out, because that one is reading already: so the waiting is done here.
+ * Puts a file in WAL mode with durable commits. If two processes do this to a new file at once, SQLite fails one immediately
+ * regardless of its busy timeout, so this function retries for up to `waitMs`.
  */
 export function shareDurably(database: DatabaseSync, waitMs: number): void {
   const until = performance.now() + waitMs;
@@ -22,7 +23,7 @@ export function shareDurably(database: DatabaseSync, waitMs: number): void {
   }
 }
 
-/** Writes all or nothing, alone among the processes that share the file. What `act` throws goes on after the roll-back. */
+/** Runs the callback in an exclusive write transaction. If it throws, the transaction is rolled back and the error rethrown. */
 export function transaction<T>(database: DatabaseSync, act: () => T): T {
   database.exec('BEGIN IMMEDIATE');
   try {
@@ -35,6 +36,7 @@ export function transaction<T>(database: DatabaseSync, act: () => T): T {
   }
 }
 
+/** Returns the primary SQLite result code of an error, or 0. */
 export function codeOf(cause: unknown): number {
   return ((cause as { errcode?: number } | null)?.errcode ?? 0) & 0xff;
 }

@@ -1,12 +1,12 @@
 /**
- * Ledger entries as the store keeps them: those of one transaction in one row, each field of all of them after the other, so that
- * an entry costs a copy and not an insert, and the hashes of a row are made at once. Owns the row's bytes, written and read, and
- * lets the log grow with them; proves nothing. Older rows are in compressed blocks, and are read from there.
+ * Writes and reads ledger segments. A segment is one table row with consecutive entries of a transaction, stored column by
+ * column, so that an entry costs a copy instead of an insert and a row's hashes are computed in one batch. Writing also extends
+ * the Merkle tree. Older segments are read from compressed archive blocks. Verification is in `ledger-check.ts`.
  *
- *   headers, body_hashes, leaves   96, 32, 32 bytes an entry
- *   nodes                          32 bytes for each inner node an entry completes: how many is known from its index alone
- *   ends                           u32 little endian an entry: where its body ends in `bodies`; the highest bit: it was erased
- *   bodies                         one after the other; an erased one takes no bytes
+ *   headers, body_hashes, leaves   96, 32 and 32 bytes per entry
+ *   nodes                          32 bytes per inner node that an entry completes (the count follows from its index)
+ *   ends                           u32 little endian per entry: where its body ends in `bodies`; top bit set if erased
+ *   bodies                         concatenated; an erased body takes no bytes
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
@@ -18,9 +18,12 @@ import { sealedFor } from './encryption.ts';
 import { DamagedBlockError, hasArchive } from './history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
-/** Bounds what a proof or an erasure has to read. 128, 512 and 1,024 took 8 to 15 % more CPU an entry: rows, then large allocations. */
+/**
+ * Bounds how much a proof or an erasure must read. Sizes of 128, 512 and 1,024 cost 8 to 15% more CPU per entry, because of more
+ * rows or larger allocations.
+ */
 export const SEGMENT_ENTRIES_MAX = 256;
-const SEGMENT_BODIES_MAX = 1024 * 1024; // bytes; one body may be as long
+const SEGMENT_BODIES_MAX = 1024 * 1024; // bytes per row, which is also the limit for a single body
 const ERASED = 0x8000_0000;
 const END_BYTES = 4;
 const BLOCKS_CACHED = 16; // the proofs of neighbouring entries read the same few blocks
@@ -39,16 +42,16 @@ interface Owner {
   readonly host: string;
 }
 
-/** Entries that follow each other, each field of all of them after the other. */
+/** Consecutive entries, stored column by column. */
 export interface EntryBlock {
   readonly count: number;
-  /** u32 little endian an entry: bytes of its body; `ERASED` where it was erased. */
+  /** The length of each body as u32 little endian, or `ERASED`. */
   readonly lengths: Uint8Array;
   readonly headers: Uint8Array;
   readonly bodies: Uint8Array;
 }
 
-/** Of one entry of a block: for the few that are read before they are kept. */
+/** Returns the body of entry `i`. It takes linear time, so use it only for the few entries that are inspected on append. */
 export function bodyOf({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
   const view = new DataView(lengths.buffer, lengths.byteOffset);
   const length = (of: number): number => view.getUint32(of * END_BYTES, true) % ERASED;
@@ -57,7 +60,7 @@ export function bodyOf({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
   return bodies.subarray(from, from + length(i));
 }
 
-/** Entries as they are appended: hashed, added to the log and written as a row when it is full, and the rest when it is flushed. */
+/** Buffers appended entries. When a row is full or flushed, it hashes them, adds them to the Merkle tree and inserts the row. */
 export class SegmentWriter {
   readonly #database: DatabaseSync;
   readonly #insert: StatementSync;
@@ -68,12 +71,12 @@ export class SegmentWriter {
   readonly #headers = Buffer.allocUnsafeSlow(SEGMENT_ENTRIES_MAX * LEDGER_HEADER_BYTES);
   readonly #ends = Buffer.allocUnsafeSlow(SEGMENT_ENTRIES_MAX * END_BYTES);
   readonly #bodyEnds = new Uint32Array(SEGMENT_ENTRIES_MAX);
-  /** Hashes of bodies that are gone, by the place of their entry in this row. */
+  /** Hashes of erased bodies, by the position of their entry in the current row. */
   readonly #erased = new Map<number, Uint8Array>();
   #bodies = Buffer.allocUnsafeSlow(64 * 1024);
   #count = 0;
 
-  /** `reached` is called when the log has a multiple of `every` entries. */
+  /** `reached` is called whenever the ledger's length is a multiple of `every`. */
   constructor(
     database: DatabaseSync,
     owner: Owner,
@@ -92,7 +95,7 @@ export class SegmentWriter {
     return this.#range.size + this.#count;
   }
 
-  /** One entry; of an erased body the hash. */
+  /** Appends one entry. An erased body is given by its hash. */
   append(header: Uint8Array, body: Uint8Array | { readonly erased: Uint8Array }): void {
     const lengths = Buffer.alloc(END_BYTES);
     const isErased = 'erased' in body;
@@ -101,7 +104,7 @@ export class SegmentWriter {
     this.appendAll({ count: 1, lengths, headers: header, bodies: isErased ? NOTHING : body });
   }
 
-  /** The bytes are copied. */
+  /** Appends several entries, copying their bytes. */
   appendAll({ count, lengths, headers, bodies }: EntryBlock): void {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
     let bodiesFrom = 0;
@@ -166,17 +169,17 @@ export class SegmentWriter {
 }
 
 export interface StoredEntry extends LedgerEntry, Owner {
-  /** What its row contradicts as a row. */
+  /** A description of a structural defect in the entry's row, or null. */
   readonly misfit: string | null;
-  /** In layout 1, in place of nodes. */
+  /** The hash chain value, which layout 1 has instead of Merkle nodes. */
   readonly chain: Uint8Array | null;
-  /** Only its leaf and nodes are left. */
+  /** Set if only the entry's leaf and nodes remain. */
   readonly pruned?: true;
 }
 
 /**
- * Every entry as it lies in the file, in order of index; damaged ones too. Views into a row. Pruned entries are left out, and a block
- * that cannot be decoded throws, unless `forVerifier` is given.
+ * Yields every entry in index order, including damaged ones, as views into its row. Unless `forVerifier` is given, pruned entries
+ * are skipped and a block that cannot be decoded throws.
  */
 export function* storedEntries(
   database: DatabaseSync,
@@ -253,7 +256,7 @@ export function* entriesOf(row: SegmentRow, { realm, host }: Owner): Generator<S
   }
 }
 
-/** Bytes that belong to no entry would be proved by nothing. */
+/** Checks the sizes of a row's columns, because no hash would cover bytes that belong to no entry. Returns the defect or null. */
 function misfitOf({ first, count, leaves, nodes, headers, body_hashes: bodyHashes, ends, bodies }: SegmentRow): string | null {
   if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
   const [end] = endOf(ends, count - 1);
@@ -273,7 +276,7 @@ function endOf(ends: Uint8Array, i: number): readonly [end: number, erased: bool
   return written >= ERASED ? [written - ERASED, true] : [written, false];
 }
 
-/** A row of consecutive entries that are not pruned. */
+/** Builds a row from consecutive unpruned entries. */
 export function rowOf(entries: readonly LedgerEntry[]): SegmentRow {
   const ends = Buffer.alloc(entries.length * END_BYTES);
   let end = 0;
@@ -313,7 +316,7 @@ function placeIn(row: PlaceRow, index: number): LedgerPlace {
   };
 }
 
-/** The rows of one host, by the index of an entry in them. */
+/** Looks up one host's ledger segments by entry index, in both the `segment` table and the archive. */
 export class Segments {
   readonly #database: DatabaseSync;
   readonly #owner: Owner;
@@ -322,7 +325,7 @@ export class Segments {
   readonly #places: StatementSync;
   readonly #from: StatementSync;
   readonly #change: StatementSync;
-  /** Only for leaves and nodes, which neither erasing nor pruning changes. */
+  /** An LRU cache of blocks. Used only for leaves and nodes, which erasing and pruning never change. */
   readonly #blocks = new Map<number, readonly PlaceRow[]>();
   #last: PlaceRow | null = null;
 
@@ -337,13 +340,13 @@ export class Segments {
     this.#change = database.prepare('UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
   }
 
-  /** Where the log ends. */
+  /** Returns the number of entries in the ledger. */
   length(): number {
     const last = this.#find(this.#places, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** For proofs, also of pruned entries. */
+  /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. */
   place(index: number): LedgerPlace | null {
     if (this.#last === null || !holds(this.#last, index)) {
       const row = this.#find(this.#places, index) ?? this.#blockRows(index).find((one) => holds(one, index));
@@ -353,7 +356,7 @@ export class Segments {
     return placeIn(this.#last, index);
   }
 
-  /** At most `max` entries from `index` on, with bytes of their own. Pruned entries are skipped. */
+  /** Returns copies of at most `max` entries, starting at `index`. Pruned entries are skipped. */
   entries(index: number, max: number): readonly LedgerEntry[] {
     const found: LedgerEntry[] = [];
     for (const row of this.rows(index)) {
@@ -367,7 +370,7 @@ export class Segments {
     return found;
   }
 
-  /** In order, starting at or shortly before an entry. Blocks that are wholly pruned are skipped. */
+  /** Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped. */
   *rows(index: number): Generator<SegmentRow> {
     for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : [])
       yield* readSegments(this.#database, block);
@@ -378,7 +381,7 @@ export class Segments {
     ) as unknown as Iterable<SegmentRow>;
   }
 
-  /** Inside a transaction: rewrites the rows of these entries without their bodies. */
+  /** Rewrites the rows of these entries without their bodies. Call it inside a transaction. */
   erase(indexes: readonly number[]): void {
     const left = new Set(indexes);
     const erased = (row: SegmentRow): SegmentRow => {

@@ -1,9 +1,10 @@
 /**
- * The store as a host's main thread sees it: packs commits, keeps one transaction in flight on the commit thread and gathers
- * the next ones meanwhile; when those fill a group, it is at the thread before the thread asks. It never waits and never touches the disk itself.
+ * The `Store` port on SQLite, as used on a host's main thread. It never blocks: commits are packed into buffers and written by a
+ * separate commit thread. While one transaction is in flight, later commits are collected into the next (group commit). A full
+ * group is sent without waiting, so the thread never idles.
  *
  *   commit 1 ──▶ in flight ───fsync──▶ done(1)
- *     commit 2, 3, 4 ──▶ gathered ────▶ in flight (one transaction) ──fsync──▶ done(2) done(3) done(4)
+ *     commit 2, 3, 4 ──▶ collected ───▶ in flight (one transaction) ──fsync──▶ done(2) done(3) done(4)
  */
 import { hash, randomUUID } from 'node:crypto';
 import { statfs } from 'node:fs';
@@ -32,29 +33,29 @@ import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace }
 import { DIGESTED_REALM, isOutgoing, PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
-const GROUP_COMMITS_MAX = 512; // with the bytes: what one fsync carries without making the first commit wait long
-const GROUP_BYTES_MAX = 256 * 1024; // with 1 MiB the last commits of a burst waited longer for each other
-const IN_FLIGHT_MAX = 3; // groups at the commit thread: one at the disk, one being written, one so that it never waits
-const WAITING_BYTES_MAX = 256 * 1024 * 1024; // a disk this far behind does not come back; the host stops instead of filling memory
-const READS_MAX = 1024; // ledger reads waiting at once
-const SPARE_BUFFERS_MAX = 4; // those in flight, and one gathering
-const SPARE_BYTES_MAX = 4 * 1024 * 1024; // a buffer that one huge commit grew is not kept
-const FREE_BYTES_MIN = 1024 * 1024; // to reopen after the disk was full
+const GROUP_COMMITS_MAX = 512; // with the byte limit, bounds how long the first commit of a group waits
+const GROUP_BYTES_MAX = 256 * 1024; // 1 MiB increased the latency at the end of a burst
+const IN_FLIGHT_MAX = 3; // groups at the commit thread: one syncing, one being written, one queued
+const WAITING_BYTES_MAX = 256 * 1024 * 1024; // a disk this far behind will not catch up, so fail instead of exhausting memory
+const READS_MAX = 1024; // pending ledger reads
+const SPARE_BUFFERS_MAX = 4; // one per group in flight, and one being filled
+const SPARE_BYTES_MAX = 4 * 1024 * 1024; // a buffer enlarged by one huge commit is not reused
+const FREE_BYTES_MIN = 1024 * 1024; // free space required to reopen after the disk was full
 
 export interface SqliteStoreOptions {
   readonly path: string;
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Inputs and writes are journaled; `full` keeps all of them, `contracts` as each contract says. Without it there is no journal. */
+  /** Enables the journal of inputs and writes. `full` keeps all inputs, and `contracts` follows each contract's setting. */
   readonly journal?: 'contracts' | 'full';
-  /** What is deleted or replaced is overwritten in the file: for what people may want erased. */
+  /** Overwrites deleted and replaced data in the file. Set it for data that users may want erased. */
   readonly erases?: true;
-  /** Without it only the host itself says what its ledger is. */
+  /** The witness that countersigns checkpoints. Without one, only the host vouches for its ledger. */
   readonly witness?: WitnessPlace;
-  /** Commits on one thread together with the other stores that ask for it: for many small stores, as a thread costs some 15 MB. */
+  /** Shares one commit thread with other stores that set this. It suits many small stores, since a thread costs about 15 MB. */
   readonly sharedThread?: true;
-  /** The ledger gets the digest of each commit that sends a message to another host. */
+  /** Adds to the ledger the digest of each commit that sends a message to another host. */
   readonly digestsSent?: true;
 }
 
@@ -82,12 +83,12 @@ function settle<T>(
   done?.(error, result);
 }
 
-/** Files open in this process: the file itself only tells processes apart. */
+/** The stores open in this process. The file's own ownership check only distinguishes processes. */
 const filesOpen = new Set<string>();
 
 export class SqliteStore implements Store, Ledger, Journal {
   readonly survives: Survives = 'os-crash';
-  /** No earlier holder of the file was at work after this time. */
+  /** No earlier owner of the file was active after this time. */
   readonly openedAt: number = Date.now();
   readonly #options: SqliteStoreOptions;
   #state: 'closed' | 'opening' | 'open' | 'closing' | 'failed' = 'closed';
@@ -95,12 +96,12 @@ export class SqliteStore implements Store, Ledger, Journal {
   #thread: CommitThread | null = null;
   #nextSequence = 1;
   #incarnation = 0;
-  /** Given to the commit thread, oldest first. */
+  /** Groups sent to the commit thread, oldest first. */
   #inFlight: Group[] = [];
   #waiting: Group[] = [];
   #waitingBytes = 0;
   #spare: ArrayBuffer[] = [];
-  /** The records that have arrived while the store is opening. */
+  /** The records received so far while the store is opening. */
   #loaded: StoredWrite[] = [];
   #opened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
   #closed: (() => void) | null = null;
@@ -110,7 +111,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   readonly #recordReads = new Map<number, RecordsRead>();
   #nextRead = 1;
   #inputs = new PendingInputs();
-  /** Once it is open. */
+  /** Set once the store is open. */
   #ledger: LedgerEnd | null = null;
 
   constructor(options: SqliteStoreOptions) {
@@ -133,7 +134,8 @@ export class SqliteStore implements Store, Ledger, Journal {
     if (this.#state === 'open') this.#close(() => this.#open(opened, cold));
     else if (failure?.code !== 'full') this.#open(opened, cold);
     else {
-      // A few free pages would be enough to open it, but work would then run again only to fail at its commit.
+      // After a full disk, require some free space. Otherwise the store would open, and work would rerun only to fail at its
+      // commit.
       statfs(dirname(this.#options.path), (error, disk) => {
         if (error === null && disk.bavail * disk.bsize < FREE_BYTES_MIN) opened(failure, null);
         else this.#open(opened, cold);
@@ -239,7 +241,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#say({ kind: 'records', call, queries });
   }
 
-  /** Calls back when no file holds what was deleted before. Commits wait meanwhile. */
+  /** Purges deleted data from the store's files, and calls back when done. Commits wait in the meantime. */
   scrub(done: (error: StoreError | null) => void): void {
     if (this.#state !== 'open')
       return void setImmediate(
@@ -268,7 +270,9 @@ export class SqliteStore implements Store, Ledger, Journal {
     if (this.#inFlight.length === 0) this.#say({ kind: 'close' });
   }
 
-  /** Ends the commit thread where it stands, as a kill would: nothing more is acknowledged, what was in flight may be there or not. */
+  /**
+   * Terminates the commit thread as a crash would. Nothing more is acknowledged, and in-flight commits may or may not persist.
+   */
   async abandon(): Promise<void> {
     const thread = this.#thread;
     this.#thread = null;
@@ -284,7 +288,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#thread!.postMessage(message, transfer);
   }
 
-  /** What is next, when the disk has nothing to do, or little and this group takes no more. */
+  /** Sends the next group if the commit thread is idle, or if the group is full and few are in flight. */
   #send(): void {
     const group = this.#waiting[0];
     if (group === undefined || this.#inFlight.length >= (isFull(group) ? IN_FLIGHT_MAX : 1)) return;
@@ -317,7 +321,7 @@ export class SqliteStore implements Store, Ledger, Journal {
         const { dones, first } = this.#inFlight.shift()!;
         if (this.#spare.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX)
           this.#spare.push(message.buffer);
-        this.#send(); // before the callbacks: the disk works while they run
+        this.#send(); // before the callbacks, so that the disk works while they run
         if (this.#state === 'closing' && this.#inFlight.length === 0) this.#say({ kind: 'close' });
         for (let i = 0; i < dones.length; i++) dones[i]!(null, first + i);
         return;
@@ -361,7 +365,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#state = whileOpening ? 'closed' : 'failed';
     this.#failure = error;
     this.#forget();
-    // Reopening need not wait for the thread: an old transaction ends before the new incarnation is taken, and none follows it.
+    // Reopening need not wait for the thread to exit: its last transaction ends before the new incarnation's can begin.
     filesOpen.delete(this.#options.path);
     void thread.terminate().then(() => closed?.());
     for (const { dones, first } of groups) for (const [i, done] of dones.entries()) done(error, first + i);

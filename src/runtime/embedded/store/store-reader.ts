@@ -1,4 +1,7 @@
-/** Synchronous keyed reads of a store file beside its commit thread, on a read-only connection that holds no lock between reads. */
+/**
+ * Synchronous reads of records by key, on a read-only connection alongside the store's commit thread. No lock is kept between
+ * reads.
+ */
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
@@ -40,14 +43,14 @@ export class StoreReader {
     }
   }
 
-  /** Keeps one connection until `release`. Call it while the store is open. */
+  /** Keeps one connection open until `release`. Call it while the store is open. */
   hold(): void {
     this.#isHeld = true;
   }
 
   /**
-   * Call it before the store opens or closes: opening drops this process's file locks, and only the last connection to close
-   * removes the write-ahead log. Later reads open a connection each.
+   * Closes the connection, so that later reads each open their own. Call it before the store opens or closes: opening releases
+   * this process's file locks, and only the last connection to close removes the write-ahead log.
    */
   release(): void {
     this.#isHeld = false;

@@ -1,8 +1,10 @@
 /**
- * The witness of one machine's logs: a small SQLite file with a key of its own, outside of every store, that hosts share. It
- * countersigns a checkpoint only when the log continues the one it countersigned before, under the file's lock, so that of two
- * histories one stays without a witness. It keeps the newest checkpoint of each log and signs one root over all of them.
- * Whoever owns the machine can write a new witness too: what shows that is its text kept elsewhere.
+ * The witness of a machine's ledgers: a small SQLite file with its own key, shared by hosts and kept outside their stores. It
+ * countersigns a checkpoint only if the ledger extends the one that it countersigned last. The check runs under the file's lock,
+ * so of two conflicting histories (a "split") at most one is countersigned.
+ *
+ * It keeps the newest checkpoint of each ledger and signs one root over all of them. The machine's owner can still replace the
+ * witness, which only a copy of its checkpoints saved elsewhere can reveal.
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -20,7 +22,7 @@ import { sha256 } from '../crypto/sha256.ts';
 
 const APPLICATION_ID = 0x536b5769; // "SkWi"
 const FORMAT = 1;
-const LOCK_WAIT_MS = 2000; // others hold it for a sync of the disk; who waits longer comes again with its next checkpoint
+const LOCK_WAIT_MS = 2000; // others hold the lock for one disk sync; on timeout, the next checkpoint retries
 export const WITNESS_NAME = 'skein/witness';
 
 const TABLES = `
@@ -33,19 +35,19 @@ PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${FORMAT};
 `;
 
-/** What a log says to its witness. */
+/** A ledger's request for a countersignature. */
 export interface WitnessOffer {
-  /** For people: `run/12`. */
+  /** The ledger's display name, such as `run/12`. */
   readonly name: string;
   readonly checkpoint: Checkpoint;
   readonly note: string;
-  /** That the log continues its first `before` entries; asked for at most once. */
+  /** Returns a consistency proof that the ledger extends its first `before` entries. Called at most once. */
   readonly prove: (before: number) => Continuation;
 }
 
 export type Witnessed =
   | { readonly ok: true; readonly note: string }
-  /** The two texts are kept as evidence. */
+  /** The checkpoint conflicts with the known one. Both are kept as evidence. */
   | { readonly ok: false; readonly detail: string };
 
 export class WitnessFile {
@@ -54,7 +56,7 @@ export class WitnessFile {
   readonly #cosigner: NoteSigner;
   readonly #signer: NoteSigner;
 
-  /** Makes file and key where there are none. Throws `StoreError`. */
+  /** Opens the witness, creating its file and key if needed. Throws `StoreError`. */
   constructor(path: string) {
     this.#path = path;
     let database: DatabaseSync | undefined;
@@ -74,7 +76,7 @@ export class WitnessFile {
     }
   }
 
-  /** Countersigns, or keeps the evidence. Durable when it returns. Throws `StoreError`. */
+  /** Countersigns the checkpoint, or records the conflict. The result is durable on return. Throws `StoreError`. */
   look({ name, checkpoint, note, prove }: WitnessOffer, now: Millis): Witnessed {
     try {
       return transaction(this.#database, () => {
@@ -102,7 +104,7 @@ export class WitnessFile {
     }
   }
 
-  /** A log was removed on purpose: nobody has to answer for it any more. */
+  /** Forgets a ledger that was deleted on purpose, so that verification does not report it as missing. */
   forget(name: string, now: Millis): void {
     transaction(this.#database, () => {
       this.#database.prepare('DELETE FROM split WHERE origin IN (SELECT origin FROM log WHERE name = ?)').run(name);
@@ -123,15 +125,15 @@ export class WitnessFile {
   }
 }
 
-/** What the witness knows, for whoever verifies; nothing of it is proven yet. */
+/** The witness's contents, for verification. The signatures have not been checked yet. */
 export interface WitnessReading {
   readonly logs: readonly { readonly origin: string; readonly name: string; readonly note: string }[];
   readonly splits: readonly { readonly origin: string; readonly detail: string }[];
-  /** Signed over all of `logs`; null before the first. */
+  /** The signed root over all of `logs`, or null before the first checkpoint. */
   readonly fleet: string | null;
 }
 
-/** Null where there is none. Throws `StoreError` when it cannot be read. */
+/** Returns null if there is no witness. Throws `StoreError` if it cannot be read. */
 export function readWitness(path: string): WitnessReading | null {
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return null;
   return readFrom(path, (database) => {
@@ -147,7 +149,10 @@ export function readWitness(path: string): WitnessReading | null {
   });
 }
 
-/** Throws `NewerStoreError` if a later version wrote the witness. Any other trouble with it must not keep a host from opening. */
+/**
+ * Throws `NewerStoreError` if a later version wrote the witness. Other errors are ignored, since they must not stop a host
+ * opening.
+ */
 export function refuseNewerWitness(path: string): void {
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return;
   try {

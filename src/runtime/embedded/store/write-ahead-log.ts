@@ -1,28 +1,30 @@
 /**
- * The write-ahead log of a store that is written to all the time: synced after each group, and folded into the file beside the
- * commits, which SQLite by itself stops for (16 MiB take 100 ms, most of them a sync). Its rule is kept: the log starts over only
- * when all of it is in the file and the file is synced.
+ * Syncs and checkpoints the write-ahead log (WAL) of a busy store. SQLite's own checkpoint would stall commits (about 100 ms for
+ * 16 MiB, mostly for the sync), so this class checkpoints in small steps between commits. It preserves SQLite's invariant that
+ * the WAL restarts only after all of it has been copied to the database file and that file is synced.
  *
  *   commits  ──a──b──c─────d──e──f────────────g──▶
- *   hold           a reader at c: nothing after it is copied, and the log cannot start over
- *   copy              when c is on the disk in the log: pages up to c go into the file, not yet synced; then hold at f, copy, ...
- *   sync              after many such steps the file, beside the commits; what came meanwhile is little, and SQLite folds it with its
- *                     own syncs
+ *   pin              a read transaction at c: nothing after c is copied, and the WAL cannot restart
+ *   copy                once c is durable in the WAL, pages up to c are copied to the database file,
+ *                       which is synced in the background; then pin at f, copy, and so on
+ *   finish              after many steps, SQLite checkpoints the small remainder with its own syncs
  */
 import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
 
-const FOLD_PAGES = 4096; // 16 MiB
-const STEPS = 32; // commits wait for one of them: 1 ms
-const FEW = 8; // such a part is little enough for SQLite, at the end: some 5 ms
-const COMMIT_PAGES = 6; // what the smallest transaction changes, beside its records and entries
+const FOLD_PAGES = 4096; // 16 MiB of WAL between restarts
+const STEPS = 32; // copy steps per restart, so each delays commits by about 1 ms
+const FEW = 8; // SQLite finishes once at most an eighth remains, which takes about 5 ms
+const COMMIT_PAGES = 6; // pages changed by the smallest transaction, apart from its records and entries
 const PAGE_BYTES = 4096;
-const DENSITY_MIN = 1 / 8; // a wrong guess makes one step this much longer at most
-const INLINE_SYNC_MS_MAX = 1; // for a faster sync, two thread switches cost more than waiting for it
+const DENSITY_MIN = 1 / 8; // limits an underestimated step to eight times its normal length
+const INLINE_SYNC_MS_MAX = 1; // below this, waiting for the sync is cheaper than two thread switches
 
-/** Before a file is opened for writing: a host that was killed while it folded left pages that are not on the disk, and whoever
- *  comes next may start the log over. */
+/**
+ * Syncs a database file before it is opened for writing. A host killed during a checkpoint may have left unsynced pages, and the
+ * next opening may restart the WAL.
+ */
 export function syncLeftovers(path: string): void {
   if (!existsSync(path)) return;
   const file = openSync(path, 'r+');
@@ -33,7 +35,7 @@ export function syncLeftovers(path: string): void {
 interface WriteAheadLogOptions {
   readonly foldPages?: number;
   readonly inlineSyncMsMax?: number;
-  /** For tests that cut the power meanwhile. */
+  /** Replaced by tests that simulate a power failure. */
   readonly syncFile?: (file: number, done: (error: Error | null) => void) => void;
 }
 
@@ -45,24 +47,28 @@ export class WriteAheadLog {
   readonly #log: number;
   #file: number | null = null;
   #reader: DatabaseSync | null = null;
-  /** Written since the log was held last, and since it started over, as estimates. */
+  /** Estimated pages written since the last pin. `#allPages` counts since the WAL restarted. */
   #pages = 0;
   #allPages = 0;
-  /** The estimate of `#allPages` if each record changed a page of its own, and the share of it that the last fold found. */
+  /**
+   * `#allPages` if every record had changed a separate page. `#density` is the fraction of this that the last checkpoint found.
+   */
   #worstPages = 0;
   #density = 1;
   readonly #inlineSyncMsMax: number;
-  /** A moving average. */
+  /** Moving average of the time that a sync takes. */
   #syncMs = 0;
   #holds = 0;
   #isHeld = false;
-  /** Pages are in the file that may not be on the disk. */
+  /** True if pages were copied to the database file and may not be synced yet. */
   #isCopied = false;
   #isSyncingFile = false;
   #isClosed = false;
   #failure: Error | null = null;
 
-  /** Takes over a connection whose transactions were synced until now. SQLite holds no lock on the log that closing it could drop. */
+  /**
+   * Takes over syncing for a connection that SQLite synced until now. SQLite has no lock on the WAL file, so opening it is safe.
+   */
   constructor(database: DatabaseSync, path: string, options: WriteAheadLogOptions = {}) {
     const { foldPages = FOLD_PAGES, syncFile = fdatasync, inlineSyncMsMax = INLINE_SYNC_MS_MAX } = options;
     this.#inlineSyncMsMax = inlineSyncMsMax;
@@ -70,12 +76,12 @@ export class WriteAheadLog {
     this.#path = path;
     this.#foldPages = foldPages;
     this.#syncFile = syncFile;
-    // From here on `sync` does it, and SQLite folds by itself only where a disk does not keep up.
+    // From now on `sync` provides durability, and SQLite checkpoints automatically only if the disk cannot keep up.
     database.exec(`PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = ${foldPages * 8};`);
     this.#log = openSync(`${path}-wal`, 'r+');
   }
 
-  /** After each transaction. */
+  /** Call after each transaction. */
   wrote(records: number, bytes: number): void {
     const pages = COMMIT_PAGES + records + Math.ceil(bytes / PAGE_BYTES);
     this.#worstPages += pages;
@@ -83,7 +89,7 @@ export class WriteAheadLog {
     this.#allPages += pages * this.#density;
   }
 
-  /** Calls back when every transaction so far is on the disk; at once if the disk is fast. */
+  /** Calls back when every transaction so far is durable. On a fast disk, it does so synchronously. */
   sync(done: (error: Error | null) => void): void {
     const copies = this.#pages >= this.#foldPages / STEPS && !this.#isSyncingFile && this.#hold();
     const holds = this.#holds;
@@ -91,7 +97,7 @@ export class WriteAheadLog {
     const synced = (error: Error | null): void => {
       this.#syncMs += (performance.now() - start - this.#syncMs) / 4;
       done(error ?? this.#failure);
-      // `done` may have moved the hold to pages that are not on the disk yet, or closed the log.
+      // `done` may have moved the pin to pages that are not durable yet, or closed the log.
       if (copies && error === null && this.#isHeld && holds === this.#holds) this.#copy();
     };
     if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#log, synced);
@@ -108,7 +114,7 @@ export class WriteAheadLog {
     fdatasyncSync(this.#log);
   }
 
-  /** Leaves nothing in the log: what was deleted in the file stands there until then. Throws where a reader holds on to it. */
+  /** Checkpoints and truncates the WAL, which until then still contains deleted data. Throws if a reader prevents that. */
   empty(): void {
     this.#letGo();
     if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0)
@@ -119,7 +125,7 @@ export class WriteAheadLog {
     this.#startOver();
   }
 
-  /** Closes the database too: closing its file any earlier would drop the locks that SQLite has on it. */
+  /** Also closes the database, because closing our descriptor of its file any earlier would release SQLite's locks. */
   close(): void {
     this.#letGo();
     this.#reader?.close();
@@ -129,14 +135,17 @@ export class WriteAheadLog {
     if (!this.#isSyncingFile) this.#closeFile();
   }
 
-  /** False where no more files can be opened: SQLite folds when the log has become long. */
+  /**
+   * Pins the WAL at its current end. Returns false if no connection can be opened, leaving SQLite's automatic checkpoint to act.
+   */
   #hold(): boolean {
     try {
       this.#reader ??= new DatabaseSync(this.#path, { readOnly: true });
     } catch {
       return false;
     }
-    this.#reader.exec(`${this.#isHeld ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`); // nobody writes in between
+    // No write can happen between the two transactions.
+    this.#reader.exec(`${this.#isHeld ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`);
     this.#isHeld = true;
     this.#holds += 1;
     this.#pages = 0;
@@ -161,12 +170,12 @@ export class WriteAheadLog {
     });
   }
 
-  /** False for a file that cannot grow: the log has everything, and the next time is soon enough. */
+  /** Runs a passive checkpoint. Returns false if the file cannot grow, which is harmless because the WAL still has everything. */
   #fold(synchronous: 'OFF' | 'NORMAL'): boolean {
     try {
       this.#database.exec(`PRAGMA synchronous = ${synchronous}`);
       const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
-      // Neighbouring records share pages. Without this, a busy store would fold and sync its file after every group.
+      // Neighbouring records share pages. Without this correction, a busy store would checkpoint and sync after every group.
       if (frames > 0 && this.#worstPages > 0) this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstPages));
       return true;
     } catch {
@@ -176,7 +185,7 @@ export class WriteAheadLog {
     }
   }
 
-  /** The log may start over from here on: what was copied out of it has to be on the disk. */
+  /** Releases the pin. The WAL may then restart, so the pages copied from it must be synced first. */
   #letGo(): void {
     if (this.#isCopied) fdatasyncSync(this.#file!);
     if (this.#isHeld) this.#reader!.exec('COMMIT');

@@ -1,26 +1,27 @@
 /**
- * Limits on what programs use while they run: memory, processes, open files. Looks four times a second and says who has to end:
- * whoever is alone over its account, or of those who share one the youngest, which may run again when there is room.
- * A program can be over for as long as it takes to look; where the kernel runs out before that, it ends a program and not the host.
+ * Enforces limits on the memory, processes and open files of supervised programs. Usage is sampled four times a second and summed
+ * per account, the party that it is charged to. If an account is over its limit, its newest program is killed, and may be retried
+ * if the account was shared. A program can exceed its limit between samples. If memory runs out first, the kernel kills a program
+ * rather than the host.
  */
 import { writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Account } from '../exec.ts';
 import { type Uses, usesOf } from './process-table.ts';
 
-const LOOK_MS = 250; // a program that takes 2 GB a second is half a gigabyte over when it is seen
+const LOOK_MS = 250; // a program that allocates 2 GB/s overshoots by 0.5 GB before it is seen
 const WATCHED = ['memory', 'processes', 'files'] as const;
-const FIRST_TO_GO = '500'; // of 1000, beside the 0 of everything else
+const FIRST_TO_GO = '500'; // on a scale to 1000; other processes have 0
 
 export interface Watched {
   readonly pid: number;
   readonly execution: string;
   readonly accounts: readonly Account[];
-  /** `shared`: others use the same account, and this one is not to blame. */
+  /** Called when the program must be killed. `shared` is true if others use the same account, so that it is not at fault. */
   over(over: work.Over, shared: boolean): void;
 }
 
-/** One who has to end for each account that is over. In the order in which they started. Pure. */
+/** Returns the program to kill for each account that is over its limit. `running` must be in order of starting. */
 export function overdrawn<T extends Pick<Watched, 'pid' | 'accounts'>>(
   running: readonly T[],
   uses: ReadonlyMap<number, Uses>,
@@ -53,7 +54,7 @@ export class AllowanceWatch {
     try {
       writeFileSync(`/proc/${one.pid}/oom_score_adj`, FIRST_TO_GO);
     } catch {
-      // no /proc, or gone already
+      // There is no /proc, or the process has exited.
     }
     this.#running.add(one);
     this.#timer ??= setInterval(() => void this.#look(), LOOK_MS);

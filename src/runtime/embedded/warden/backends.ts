@@ -1,8 +1,9 @@
 /**
- * Turns a mount plan into the command line that starts a program inside it, with util-linux or with bubblewrap.
+ * Builds the command line that starts a program in a Linux sandbox with a given mount plan, using util-linux or bubblewrap. The
+ * util-linux chain is:
  *
- *   setpriv (dies with the warden) ─▶ unshare: mounts, pids, network ─▶ sh: the plan, /dev of its own
- *   ─▶ all capabilities dropped ─▶ sh as pid 1, which reaps ─▶ the program
+ *   setpriv (dies with the supervisor) ─▶ unshare (mount, pid and network namespaces)
+ *   ─▶ sh (mounts the plan and a private /dev) ─▶ drop all capabilities ─▶ sh as pid 1 ─▶ the program
  */
 import { dirname, join } from 'node:path';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
@@ -12,10 +13,10 @@ import type { Planned } from './mount-plan.ts';
 import { escaped, type Mount } from './mount-table.ts';
 
 export interface Backend {
-  /** plain: util-linux as root; user: util-linux in a user namespace. */
+  /** `plain` is util-linux as root, `user` is util-linux in a user namespace, and `bwrap` is bubblewrap. */
   readonly kind: 'plain' | 'user' | 'bwrap';
   readonly tools: Readonly<Record<string, string>>;
-  /** Brings loopback up inside a new network; empty when no tool here can. */
+  /** The shell command that brings up loopback in a new network namespace. Empty if no installed tool can. */
   readonly loopback: string;
   /** Whether overlays can be mounted. */
   readonly layers: boolean;
@@ -27,9 +28,9 @@ export interface Launch {
   /** Empty unless the mode is `full`. */
   readonly plan: readonly Planned[];
   readonly mounts: readonly Mount[];
-  /** Holds the file `empty` and the directory `dev`: see `DEVICES` and `DEVICE_LINKS`. */
+  /** A directory with the file `empty` and a template `dev` directory (see `DEVICES` and `DEVICE_LINKS`). */
   readonly fixtures: string;
-  /** Shell text that runs inside the sandbox before the program and exits when it fails. */
+  /** Shell code that runs inside the sandbox before the program, and exits on failure. */
   readonly prelude: string;
 }
 
@@ -44,12 +45,12 @@ export const DEVICE_LINKS: Readonly<Record<string, string>> = {
 const KEPT_FLAGS: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
 const STAGE = '/dev/shm';
 
-// Runs as pid 1 without any capability. A line on fd 3 says that the sandbox stands and the program is next: whoever ends without it
-// was never run. The shell's own words about a killed child are not the program's output. It outlives a request to stop, so
-// that the program has its grace period.
+// The script that runs as pid 1, without capabilities. It writes a line to fd 3 once the sandbox is ready, so an exit without
+// that line means that the program never ran. It discards the shell's own messages about a killed child. It ignores SIGINT and
+// SIGTERM, so that the program gets its grace period.
 export const INIT: string = 'trap : INT TERM; exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
 
-/** The words to put before a program's own. */
+/** Returns the arguments to prepend to the program's command line. */
 export function launcher(backend: Backend, launch: Launch): string[] {
   if (backend.kind === 'bwrap') return bwrapArguments(backend, launch);
   const { mode, network, ports = [] } = launch.sandbox;
@@ -59,7 +60,7 @@ export function launcher(backend: Backend, launch: Launch): string[] {
     ...(network ? [] : [backend.loopback]),
     ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
     ...(mode === 'full' ? closingCommands(backend, launch) : []),
-    `cd ${singleQuoted(launch.cwd)}`, // from under the old mounts to the same path on the new ones
+    `cd ${singleQuoted(launch.cwd)}`, // re-resolves the working directory on the new mounts
     dropPrivileges(backend, launch.prelude + INIT),
   ];
   return [
@@ -76,36 +77,37 @@ export function launcher(backend: Backend, launch: Launch): string[] {
   ];
 }
 
-/** Drops everything for good: without it a namespace's root could remount read-write. */
+/** Drops all capabilities permanently. Otherwise the namespace's root could remount file systems as writable. */
 function dropPrivileges({ kind, tools }: Backend, init: string): string {
   const uid = process.getuid!();
   const drop = `${tools.setpriv} --no-new-privs --inh-caps=-all --ambient-caps=-all`;
   const inner = `/bin/sh -c ${singleQuoted(init)} skein-init "$@"`;
   if (kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
-  // A second user namespace gives the user their own id back (some agents refuse to run as root) and locks every mount of the first.
+  // A second user namespace restores the user's id (some agents refuse to run as root) and locks every mount of the first.
   const again = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
   return `${again} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
 }
 
 const bind = (from: string, to: string, how = 'rbind'): string => `${escaped(from)} ${escaped(to)} none ${how} 0 0`;
 
-/** The flags that a remount would clear are locked in a user namespace, and those it does not know it refuses. */
+/** Returns a read-only remount entry. It repeats the known flags, because a user namespace may not clear them. */
 function readOnly(path: string, flags: string): string {
   const kept = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
-  // `mount -a` passes over an entry for `/`.
+  // `mount -a` skips an entry for `/`.
   return `read-only ${path === '/' ? '/.' : escaped(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
 }
 
 /**
- * Prepares the stage and writes the mounts to a table, in three phases: writable sources are set aside, the machine's mounts become
- * read-only, and the plan is mounted. One `mount` process does all of it; one each would cost 2 ms each.
+ * Returns commands that prepare a staging tmpfs and write an fstab with three phases: bind the writable sources into the stage,
+ * make the machine's mounts read-only, and mount the plan. One `mount -a` then applies it, since each process would cost 2 ms.
  */
 function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
   const [before, closing, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
   const directories = [`${STAGE}/tmp`, `${STAGE}/shm`, `${STAGE}/dev`];
   const files: string[] = [];
   const create = (path: string, isDirectory: boolean): string => {
-    directories.push(isDirectory ? `${path}/.` : `${dirname(path)}/.`); // with `/.` it gets the default mode, not that of /tmp
+    // With `/.`, the directory gets the default mode instead of 1777.
+    directories.push(isDirectory ? `${path}/.` : `${dirname(path)}/.`);
     if (!isDirectory) files.push(path);
     return path;
   };
@@ -138,8 +140,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
       if (cache === undefined) for (const name of ['upper', 'work']) create(`${scratch}/${name}`, true);
       const options = [
         `lowerdir=${lower.join(':')},upperdir=${scratch}/upper,workdir=${scratch}/work,nosuid,nodev`,
-        ...(cache === undefined ? [] : ['volatile']), // else unmounting syncs the whole disk
-        ...(backend.kind === 'user' ? ['userxattr'] : []), // the other attributes are for the machine's own root
+        ...(cache === undefined ? [] : ['volatile']), // otherwise unmounting syncs the whole disk
+        ...(backend.kind === 'user' ? ['userxattr'] : []), // the default `trusted.*` attributes need real root
       ];
       placed.push(`skein-layer ${escaped(path)} overlay ${options.join(',')} 0 0`);
     } else if (entry.kind === 'temp' || parents.has(entry)) {
@@ -158,11 +160,12 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     `devpts ${dev}/pts devpts newinstance,ptmxmode=0666,mode=620 0 0`,
     bind(`${STAGE}/shm`, `${dev}/shm`, 'bind'),
   );
-  // Root of the machine owns /proc/sys even without capabilities; root of a user namespace still needs its id map writable below.
+  // Real root can write /proc/sys even without capabilities. In a user namespace, the rest of /proc must stay writable for the id
+  // map.
   if (backend.kind === 'user') placed.push(bind('/proc/sys', '/proc/sys'));
   placed.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
   const { mount, mkdir } = backend.tools;
-  // Loading a locale is a good part of what these programs would do.
+  // LC_ALL=C avoids loading a locale, which would be much of these commands' run time.
   return [
     `LC_ALL=C ${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
     `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(singleQuoted).join(' ')}`,
@@ -172,8 +175,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
 }
 
 /**
- * Mounts the table and checks the result: `mount -a` silently passes over what it takes for mounted already, and a mount may have come
- * since the machine's table was read. A mount may be writable when the plan says so or no path leads to it.
+ * Returns commands that apply the fstab and verify the result. `mount -a` silently skips what it considers mounted, and a mount
+ * may have appeared since the mount table was read. A mount may stay writable only if the plan says so or it is unreachable.
  */
 function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
   const pattern = (path: string): string => escaped(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');

@@ -1,7 +1,8 @@
 /**
- * The host's end of the warden: starts it, speaks to it, starts it again when it was killed.
- * What was in flight then ends as `cancelled` or `not-started` with `retryable`, and only after the new warden has ended the old groups:
- * a second try never meets the first one in the same directory.
+ * The host's client for the process supervisor, a separate process that starts all programs and kills them if the host dies. The
+ * client starts the supervisor, exchanges frames with it, and restarts it if it is killed. Programs in flight then end as
+ * `cancelled` or `not-started` with `retryable` set. That happens only after the new supervisor has killed their process groups,
+ * so a retry never runs in a directory where the first attempt is still active.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -28,35 +29,39 @@ import {
 } from './wire.ts';
 
 export interface WardenOptions {
-  /** The run's number: what its children carry as `SKEIN_RUN`. */
+  /** The run's number, passed to programs as `SKEIN_RUN`. */
   readonly run: string;
-  /** Where started groups are recorded: `<workspaces of the run>/processes.jsonl`. Only one host at a time may name it. */
+  /**
+   * The file that lists started process groups: `<workspaces of the run>/processes.jsonl`. Only one host at a time may use it.
+   */
   readonly record: string;
-  /** Directory of the control socket; `socketHome()` unless told. */
+  /** Directory of the control socket. Default: `socketHome()`. */
   readonly sockets?: string;
-  /** Between SIGTERM and SIGKILL; 2,000 unless told. */
+  /** Time between SIGTERM and SIGKILL. Default: 2,000 ms. */
   readonly graceMs?: number;
-  /** The warden was killed and has a successor, which killed what was left. */
+  /** Called after a killed supervisor was replaced, with the leftover processes that its successor killed. */
   readonly onRestart?: (cleaned: Cleaned) => void;
-  /** Someone halted, through the halt record or the control socket. */
+  /** Called on a halt, whether it came through the halt record or the control socket. */
   readonly onHalt?: (why: string) => void;
-  /** What it watches and renews; without it only the control socket and the host halt. */
+  /** The halt record to watch. Without it, only the control socket and the host can halt the supervisor. */
   readonly halt?: HaltWatchSettings;
 }
 
 export interface WardenClient {
   readonly exec: Exec;
-  /** Of the warden that lives now. */
+  /** The pid of the current supervisor. */
   readonly pid: number;
-  /** Path of the control socket: one line `{"verb":"halt"}` or `{"verb":"status"}` in, one JSON line out. */
+  /**
+   * Path of the control socket. It accepts the line `{"verb":"halt"}` or `{"verb":"status"}` and replies with one line of JSON.
+   */
   readonly socket: string;
-  /** What the first warden found of an earlier host and killed. */
+  /** The processes of an earlier host that the first supervisor found and killed. */
   readonly cleaned: Cleaned;
   readonly halted: boolean;
   status(): Promise<WardenStatus>;
-  /** Kills everything now and starts nothing more; answers how many executions it ended. */
+  /** Kills all programs and rejects new ones. Resolves with the number of executions killed. */
   halt(): Promise<number>;
-  /** Kills what still runs and waits for the warden to be gone. */
+  /** Kills the remaining programs and waits for the supervisor to exit. */
   close(): Promise<void>;
 }
 
@@ -66,7 +71,7 @@ interface Pending {
   readonly stderr: Buffer[];
   readonly began: number;
   started: boolean;
-  /** Live bytes taken and not yet acknowledged. */
+  /** Bytes of streamed output that were consumed but not yet acknowledged. */
   owed: number;
   resolve(result: ExecResult): void;
 }
@@ -78,23 +83,24 @@ interface Live {
 }
 
 const GRACE_MS = 2_000;
-const SOCKET_PATH_BYTES_MAX = 103; // macOS ends at 104 with its zero, Linux at 108
-const STARTS_MAX = 3; // the first start may be killed like any other; one that fails for a reason fails each time
-const RESTARTS_MAX = 5; // within the window; a warden that dies at once each time must not become a loop
+const SOCKET_PATH_BYTES_MAX = 103; // the limit on macOS is 104 including the terminator, and on Linux 108
+const STARTS_MAX = 3; // retries cover a start that was killed; a real error fails every time
+const RESTARTS_MAX = 5; // per window; prevents a crash loop
 const RESTARTS_WINDOW_MS = 60_000;
-const PATIENCE_MS = 30_000; // past an execution's own time-out and grace: a warden that is silent then is stopped or stuck
-const LAUNCH_MS_MAX = 15_000; // a start takes 0.1 s; this is a machine in trouble
+const PATIENCE_MS = 30_000; // beyond a program's timeout and grace period; a supervisor still silent is stuck
+const LAUNCH_MS_MAX = 15_000; // a start normally takes 0.1 s
 const INHERITED: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
-); // no NODE_OPTIONS
+); // deliberately excludes NODE_OPTIONS
 const LAST_WORDS_BYTES_MAX = 4_096;
-// The warden forks for every program, which costs in proportion to its memory, and it computes too little to repay an optimising compiler.
+// Keeps the supervisor small. It forks for every program, at a cost proportional to its memory, and computes too little to need
+// an optimizing compiler.
 const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '--no-maglev', '--single-threaded-gc'];
 
-// The entry has this file's own extension: `.ts` in source, `.js` published.
+// The supervisor's entry point: `.ts` in the source tree and `.js` in the published package.
 const entry: string = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url));
 
-/** The same for each warden of one record: a successor takes the place of a socket that a killed one left. */
+/** The path depends only on the record, so a new supervisor replaces the socket that a killed one left. */
 function socketPath(directory: string, record: string): string {
   const path = join(directory, `w-${createHash('sha256').update(record).digest('hex').slice(0, 12)}.sock`);
   if (Buffer.byteLength(path) > SOCKET_PATH_BYTES_MAX) {
@@ -110,7 +116,7 @@ function socketPath(directory: string, record: string): string {
   return path;
 }
 
-/** Starts the warden and waits until it has ended what an earlier host of this run left behind. */
+/** Starts the supervisor and waits until it has killed any processes left by an earlier host of this run. */
 export async function connectWarden(options: WardenOptions): Promise<WardenClient> {
   const socket = socketPath(options.sockets ?? socketHome(), options.record);
   const pending = new Map<number, Pending>();
@@ -159,7 +165,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         answers.delete(message.request);
         return;
       case 'ready':
-        return; // taken by launch
+        return; // handled in `launch`
     }
   };
 
@@ -167,7 +173,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
     const one = pending.get(id);
     if (kind === FRAME.live || kind === FRAME.liveErrors) {
       (kind === FRAME.live ? one?.options.onStdout : one?.options.onStderr)?.(bytes);
-      // Small chunks are acknowledged together: a message for each would cost the loop more than the chunk.
+      // Acknowledge small chunks in batches, because a message for each would cost more than the chunk itself.
       if (one === undefined || (one.owed += bytes.length) < CREDIT_BYTES / 4) return;
       say({ verb: 'credit', id, bytes: one.owed });
       one.owed = 0;
@@ -187,7 +193,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
       };
       const child = spawn(process.execPath, [...NODE_FLAGS, entry, JSON.stringify(settings)], {
         cwd: '/',
-        detached: true, // Ctrl-C in the terminal is the host's to answer
+        detached: true, // Ctrl-C in the terminal must reach only the host
         stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
         env: { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.has(name))), ...compileCache() },
       });
@@ -196,7 +202,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
       let started: Live | null = null;
       child.stderr!.on('data', (chunk: Buffer) => (words = (words + chunk.toString()).slice(-LAST_WORDS_BYTES_MAX)));
       const timer = setTimeout(() => child.kill('SIGKILL'), LAUNCH_MS_MAX);
-      channel.on('error', () => undefined); // its end follows
+      channel.on('error', () => undefined); // the child's `close` event follows
       channel.on(
         'data',
         frameReader({
@@ -226,10 +232,10 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         words ||= cause.message;
         over();
       });
-      child.once('close', over); // after all that it said was read
+      child.once('close', over); // fires after all of its output has been read
     });
 
-  /** The warden died under us. */
+  /** Handles the unexpected death of the supervisor. */
   const lost = (words: string): void => {
     live = null;
     for (const done of answers.values()) done(null);
@@ -266,7 +272,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
       }
     }
     broken = `the process supervisor died ${RESTARTS_MAX} times within a minute (${words.trim() || 'killed'}): find out what kills it, then resume the run`;
-    await cleanUp(options.record).catch(() => undefined); // no warden left to do it
+    await cleanUp(options.record).catch(() => undefined); // no supervisor is left to kill the programs
   };
 
   for (let start = 1; live === null; start++) {
@@ -306,7 +312,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
     const cancel = (): void => say({ verb: 'cancel', id });
     signal?.addEventListener('abort', cancel, { once: true });
     const patience = given.timeoutMs + (options.graceMs ?? GRACE_MS) + PATIENCE_MS;
-    const silent = setTimeout(() => live?.child.kill('SIGKILL'), patience); // its successor ends what it had started
+    const silent = setTimeout(() => live?.child.kill('SIGKILL'), patience); // its successor kills the programs that it started
     const result = await new Promise<ExecResult>((resolve) => {
       pending.set(id, { options: given, stdout: [], stderr: [], began, started: false, owed: 0, resolve });
       live?.channel.write(frame);

@@ -1,8 +1,9 @@
 /**
- * One program under the warden: started held, recorded, released, watched, ended with its whole group.
- * The command itself runs only after its pid is on file: the child waits for one byte on fd 3 and leaves when that pipe breaks.
+ * Runs one program under the process supervisor, from its start until its whole process group has ended. The command runs only
+ * after its pid is in the process record, the file from which leftovers are killed after a crash. Until then the child is held:
+ * it waits for one byte on fd 3, and exits if that pipe breaks.
  *
- *   spawn ──▶ pid, start ──▶ line in the record ──▶ byte on fd 3 ──▶ exec of the command ──▶ group gone ──▶ line in the record
+ *   spawn ──▶ record pid and start time ──▶ byte on fd 3 ──▶ exec the command ──▶ group exits ──▶ record the end
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,11 +24,14 @@ export interface Surroundings {
   readonly run: string;
   readonly execution: string;
   readonly record: Record;
-  /** A directory for what is unlinked as soon as it is open. */
+  /** A directory for named pipes, which are unlinked as soon as they are open. */
   readonly pipes: string;
   readonly graceMs: number;
   readonly allowances: AllowanceWatch;
-  /** Tells the host that the program is about to run; resolves when the kernel has the message, whatever becomes of this process. */
+  /**
+   * Tells the host that the program is about to run. Resolves once the message is written, so it arrives even if this process
+   * dies.
+   */
   readonly started: () => Promise<void>;
   readonly live: (kind: number, chunk: Buffer) => void;
   readonly ended: (ending: Ending, stdout: Buffer, stderr: Buffer) => void;
@@ -40,25 +44,25 @@ export interface Execution {
   readonly start: string;
   readonly runningMs: number;
   credit(bytes: number): void;
-  /** SIGTERM or the request's `stopSignal`, and SIGKILL after the grace. */
+  /** Sends SIGTERM or the request's `stopSignal`, and SIGKILL after the grace period. */
   stop(why: Ending['ended']): void;
-  /** SIGKILL now. `again`: the program is not to blame, the caller may run it again. */
+  /** Sends SIGKILL immediately. The last argument is true if the program is not at fault, so that the caller may retry it. */
   kill(why: Ending['ended'], error?: string, again?: boolean): void;
   /**
-   * Kills it for a halt or a lost host. A program that may have redeemed its refresh token first gets a moment to save the new one,
-   * because the user would be logged out otherwise. Resolves when the signal is sent.
+   * Kills the program because of a halt or a dead host. A program that may have redeemed its refresh token first gets a moment to
+   * save the new one, or the user would be logged out. Resolves when the signal is sent.
    */
   interrupt(error: string): Promise<void>;
-  /** Saves the state of a killed program now, for a warden that exits without waiting for its end. */
+  /** Runs the sandbox's cleanup for a killed program now, for a supervisor that exits without waiting for the program. */
   abandon(): void;
 }
 
-// `read` takes one byte (a line end) from the warden and fails when the pipe breaks first.
+// The shell script that holds a child. `read` waits for a newline from the supervisor, and fails if the pipe breaks first.
 export const HELD: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
-const HELD_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // which closes fd 3 itself
-const SET_UPS_MAX = 4; // a mount that comes or goes during a set-up fails it; three in a row are something else
-const COMMAND_CHARACTERS_MAX = 500; // of a line in the record that people may read; nothing is decided by it
-// After the group is dead only what was in the pipe is still to come, unless someone who escaped holds its other end.
+const HELD_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // the sandbox closes fd 3 itself
+const SET_UPS_MAX = 4; // a concurrent mount change fails a sandbox setup, but rarely three in a row
+const COMMAND_CHARACTERS_MAX = 500; // the command is stored in the record for display only
+// How long to read output after the group has ended. The pipes close sooner unless an escaped process keeps them open.
 const DRAIN_MS_MAX = 1_000;
 const REFRESH_MS_MAX = 2_000; // within the 2.5 s in which a halt must take effect
 const REFRESH_POLL_MS = 5;
@@ -66,18 +70,18 @@ const REFRESH_POLL_MS = 5;
 let pool: Promise<typeof import('./shell-pool.ts')> | undefined;
 const shellPool = (): NonNullable<typeof pool> => (pool ??= import('./shell-pool.ts'));
 
-/** Call it when no more programs will be started. */
+/** Call when no more programs will be started. */
 export async function closeShellPool(): Promise<void> {
   await (await pool)?.closeShells();
 }
 
 const isSandboxed = (request: StartRequest): boolean => request.sandbox !== undefined && request.sandbox.mode !== 'none';
-/** The sandbox of macOS has no process namespace: there the warden has to find and end a program's descendants itself. */
+/** The macOS sandbox has no pid namespace, so there the supervisor must find and kill a program's descendants itself. */
 const inNamespace = (request: StartRequest): boolean => isSandboxed(request) && process.platform === 'linux';
 
 function isExecutable(path: string): boolean {
   try {
-    // Most directories of a PATH lack the file, and an exception costs ten times as much.
+    // Most directories on the PATH lack the file, and an exception costs ten times as much.
     if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false;
     accessSync(path, constants.X_OK);
     return true;
@@ -88,7 +92,7 @@ function isExecutable(path: string): boolean {
 
 type Command = { readonly ok: true; readonly path: string } | { readonly ok: false; readonly why: string };
 
-/** The file that the first word names, or why it cannot start, in words. */
+/** Resolves `argv[0]` to an executable file, or returns why the program cannot start. */
 function commandOf(request: StartRequest): Command {
   const [command] = request.argv;
   if (command === undefined || command === '') return { ok: false, why: 'no command given' };
@@ -118,12 +122,13 @@ function readLogins({ refresh }: StartRequest): string {
   );
 }
 
+/** Starts a program and returns its handle. The result is reported through the `ended` callback. */
 export function begin(request: StartRequest, around: Surroundings): Execution {
   const began = performance.now();
   let stdout = new Kept(request.keepBytes);
   let stderr = new Kept(request.keepBytes);
   let tries = 0;
-  /** The pid that leads the program's group; 0 while there is none. */
+  /** The pid of the process group's leader, or 0 while there is none. */
   let leader = 0;
   let exited = false;
   let output: readonly Readable[] = [];
@@ -134,9 +139,9 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   let over: Ending['over'];
   let watched: Watched | null = null;
   let credit = CREDIT_BYTES;
-  let ran = !isSandboxed(request); // a sandbox says so itself
+  let ran = !isSandboxed(request); // a sandbox reports this on fd 3
   let finished = false;
-  /** Undoes what the sandbox keeps outside of its namespaces, and returns what went wrong in doing so. */
+  /** Cleans up what the sandbox keeps outside its namespaces, and returns a description of any failure. */
   let release: (() => string) | undefined;
   let note = '';
   const timers = new Set<NodeJS.Timeout>();
@@ -213,7 +218,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       const signal = request.stopSignal ?? 'SIGTERM';
       if (!inNamespace(request)) group(signal);
       else if (ran) signalMembers(leader, signal);
-      else group('SIGKILL'); // still being set up
+      else group('SIGKILL'); // the sandbox is still being set up
       after(around.graceMs, () => group('SIGKILL'));
     },
     kill(reason, words = '', again = false) {
@@ -252,12 +257,12 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     tries += 1;
     const command = commandOf(request);
     if (!command.ok) return notStarted(command.why);
-    // Some file systems cannot be part of an overlay: the last try goes without.
+    // Some file systems cannot be part of an overlay, so the last attempt uses none.
     const argv = [command.path, ...request.argv.slice(1)];
     const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SET_UPS_MAX);
     if (!wrapped.ok) return notStarted(wrapped.why);
     ({ release } = wrapped);
-    if (why !== null) return finish(null, null); // stopped before there was a process
+    if (why !== null) return finish(null, null); // stopped before a process was started
     const env = { ...request.env, SKEIN_RUN: around.run, [MARKER]: around.execution };
     const { cwd, stdin } = request;
     const pooled =
@@ -274,11 +279,11 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     const drained = Promise.all(
       output.map((stream) => new Promise<void>((resolve) => void stream.once('close', () => resolve()))),
     );
-    for (const stream of output) stream.on('error', () => undefined); // its exit says more
+    for (const stream of output) stream.on('error', () => undefined); // the exit status reports any failure
     void held.ended.then(async ([exitCode, signalName]) => {
       exited = true;
       const isClean = (): boolean => pooled !== null && why === null && signalName === null;
-      if (!isClean()) group('SIGKILL'); // the leader is gone: so is everyone it left behind
+      if (!isClean()) group('SIGKILL'); // the leader has exited, so kill whatever it left behind
       await afterwards(drained);
       if (isClean() && output.every((stream) => stream.readableEnded)) pooled!.reuse();
       else if (pooled !== null) group('SIGKILL');
@@ -288,14 +293,14 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     lowerPriority(pid);
     start = (await startOf(pid)) ?? '';
     if (start === '') {
-      // Never released without a record. It is gone, or `ps` has no answer.
+      // The process has exited or `ps` failed. A program is never released without a record.
       self.kill('not-started', `${request.argv[0]}: ended before it was recorded`, true);
       return;
     }
     const words = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
     around.record.add({ execution: around.execution, pid, start, label: request.label, command: words });
     if (why !== null) return void group('SIGKILL'); // stopped while it was held
-    await around.started(); // what the host calls not started has not run
+    await around.started(); // so that a program the host reports as not started has never run
     if (why !== null) return void group('SIGKILL');
     after(request.timeoutMs, () => self.stop('timed-out'));
     const { accounts = [] } = request;
@@ -317,7 +322,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     held.release();
   };
 
-  /** Starts the program in a process of its own. Rejects when there is none to be had. */
+  /** Spawns the program, held until `release` is called. Rejects if no process can be created. */
   const hold = async (argv: readonly string[], env: Readonly<{ [name: string]: string }>): Promise<Omit<Held, 'reuse'>> => {
     const pipes = request.plumbing === true ? null : await outputPipes(around.pipes);
     output = pipes?.map((pipe) => pipe.reader) ?? [];
@@ -326,7 +331,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       child = spawn('/bin/sh', ['-c', marking(around.execution) + (ran ? HELD : HELD_IN_SANDBOX), 'skein-held', ...argv], {
         cwd: request.cwd,
         env,
-        detached: true, // a session of its own: no terminal, and one number to kill it by
+        detached: true, // a new session, with no terminal and its own process group
         stdio: [
           request.stdin === undefined ? 'ignore' : 'pipe',
           pipes?.[0].writer ?? 'pipe',
@@ -340,7 +345,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     if (child.pid === undefined) throw (await once(child, 'error'))[0];
     const gate = child.stdio[3] as Duplex;
     gate.on('data', () => (ran = true));
-    child.stdin?.on('error', () => undefined); // its exit says more
+    child.stdin?.on('error', () => undefined); // the exit status reports any failure
     return {
       pid: child.pid,
       output: [...(pipes === null ? [child.stdout!, child.stderr!] : output), gate],
@@ -352,7 +357,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     };
   };
 
-  /** Ends what left the group and reads the rest of the output. Inside a pid namespace the kernel sees to the first. */
+  /** Kills descendants that left the process group, unless a pid namespace did so, and reads the remaining output. */
   const afterwards = async (drained: Promise<unknown>): Promise<void> => {
     resume();
     after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
@@ -366,7 +371,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       for (const stream of output) stream.destroy();
       notStarted(`${request.argv[0]}: ${cause instanceof Error ? cause.message : String(cause)}`);
     });
-  /** The program has not run: the machine's mounts changed under the set-up. */
+  /** Retries after the sandbox setup failed, usually because the machine's mounts changed. The program has not run yet. */
   const again = (): void => {
     around.record.end(around.execution);
     start = '';
