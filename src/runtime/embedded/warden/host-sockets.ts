@@ -1,12 +1,15 @@
-/** Finds the machine's listening Unix sockets, which a read-only mount does not protect: connecting to one is not a write. */
+/**
+ * Finds the machine's listening Unix sockets, so that the sandbox can hide them. A read-only mount does not protect a socket,
+ * because connecting is not a write.
+ */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { entryAt, namesIn, realPath } from '../paths.ts';
 
-/** A line of /proc/net/unix for a listening socket with a path: its inode and the name it was bound with. */
+/** Matches a listening socket with a path in /proc/net/unix, and captures its inode and the name it was bound with. */
 const LISTENING = /^\S+ \S+ \S+ 00010000 \S+ \S+ +(\d+) ([^@\n].*)$/gm;
 
-/** Paths of sockets that were bound with a relative name, by inode: finding one takes a scan of all processes. */
+/** Cached paths of sockets bound with a relative name, by inode. Finding one requires a scan of all processes. */
 let located: ReadonlyMap<string, readonly string[]> = new Map();
 
 export function listeningSockets(): string[] {
@@ -20,7 +23,7 @@ export function listeningSockets(): string[] {
   return [...new Set(paths.flatMap((path) => realPath(path) ?? []))].filter((path) => entryAt(path)?.isSocket() === true);
 }
 
-/** The kernel keeps only the name, so it is resolved against the working directory of each process that holds the socket. */
+/** Resolves relative socket names against the working directory of each process that has the socket open. */
 function locate(names: ReadonlyMap<string, string>): Map<string, string[]> {
   const found = new Map(Array.from(names.keys(), (inode): [string, string[]] => [inode, [...(located.get(inode) ?? [])]]));
   for (const pid of namesIn('/proc').filter((name) => /^\d+$/.test(name)))

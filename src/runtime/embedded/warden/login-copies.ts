@@ -1,10 +1,13 @@
-/** Saves refreshed tokens from a program's copy of a login file, also when the process that followed the copy was killed. */
+/**
+ * Saves refreshed OAuth tokens from a sandboxed program's copy of a login file back to the user's file, even if the process that
+ * was synchronizing the two was killed.
+ */
 import { readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isSame, refreshTokens, withRenewedTokens } from '../login-file.ts';
 import { attempt, entriesOf, inDirectory, isNewer, replace, versionOf } from './state-view.ts';
 
-/** Both are real paths. */
+/** The user's login file and the program's copy. Both paths have symbolic links resolved. */
 export interface LoginCopy {
   readonly real: string;
   readonly copy: string;
@@ -12,12 +15,12 @@ export interface LoginCopy {
 
 const RECORD = 'logins.json';
 
-/** Notes the copies below `directory`, for `recoverLogins`. */
+/** Lists the copies in a file in `directory`, for `recoverLogins`. */
 export function recordCopies(directory: string, copies: readonly LoginCopy[]): void {
   if (copies.length > 0) writeFileSync(join(directory, RECORD), JSON.stringify(copies));
 }
 
-/** For a directory whose process is gone. A login that the user has changed since then stays as it is. */
+/** Saves the tokens from a dead process's directory. A login that the user has changed since is left alone. */
 export function recoverLogins(directory: string): void {
   attempt(() => {
     for (const login of JSON.parse(readFileSync(join(directory, RECORD), 'utf8')) as LoginCopy[])
@@ -26,9 +29,9 @@ export function recoverLogins(directory: string): void {
 }
 
 /**
- * Writes the copy's new tokens, and nothing else of it, to the user's file. `known` collects the refresh tokens that the user's file
- * has held, so that none of them comes back.
- * @throws when the user's file cannot be replaced.
+ * Writes the copy's new tokens, and nothing else, to the user's file. `known` accumulates the refresh tokens that the user's file
+ * has contained, so that an old one is never restored.
+ * @throws if the user's file cannot be replaced.
  */
 export function saveTokens({ real, copy }: LoginCopy, known: Set<string>): void {
   const version = versionOf(real);
@@ -36,7 +39,7 @@ export function saveTokens({ real, copy }: LoginCopy, known: Set<string>): void 
   for (const token of refreshTokens(user)) known.add(token);
   if (versionOf(copy) === null) return;
   inDirectory(dirname(copy), (pinned) => {
-    // The program may have put a link on the way, to a login that is hidden from it.
+    // The program may have inserted a symbolic link that leads to a login hidden from it.
     if (readlinkSync(pinned) !== dirname(copy)) return;
     const renewed = withRenewedTokens(user, entriesOf(join(pinned, basename(copy))), known);
     if (isSame(renewed, user)) return;

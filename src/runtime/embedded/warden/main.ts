@@ -1,6 +1,7 @@
 /**
- * The warden's process: starts programs for one host and ends them all when that host goes, asks, or hangs.
- * It holds no state worth keeping: the record of groups is enough for its successor. It never outlives its host by more than the kill.
+ * The entry point of the process supervisor. It starts programs for one host, and kills them all when that host exits or asks it
+ * to, or on a halt, even if the host hangs. Its only persistent state is the record of process groups, from which a successor
+ * cleans up. It exits once its host is gone and the programs are killed.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync, statSync } from 'node:fs';
@@ -21,25 +22,25 @@ export interface WardenSettings {
   readonly socket: string;
   readonly graceMs: number;
   readonly halted: boolean;
-  /** The halt record of the repository; without one only the control socket and the host halt. */
+  /** The halt record to watch. Without it, only the control socket and the host can halt the supervisor. */
   readonly halt?: HaltWatchSettings;
 }
 
-const REQUEST_BYTES_MAX = 4_096; // of one line on the control socket: two verbs exist
+const REQUEST_BYTES_MAX = 4_096; // per line on the control socket, which has only two short commands
 const settings = JSON.parse(process.argv[2]!) as WardenSettings;
-const token = randomBytes(6).toString('hex'); // execution ids are unique across hosts, runs and restarts: a marker names one of them
+const token = randomBytes(6).toString('hex'); // makes execution ids, which mark processes, unique across hosts, runs and restarts
 const host = new Socket({ fd: 3 });
 const executions = new Map<number, Execution>();
 const allowances = new AllowanceWatch();
 let halted = settings.halted;
 let haltedBy = 'halted: resume the run to start it again';
 let watch: HaltWatch | null = null;
-/** Halts of a part of what runs here, by their id. */
+/** Active halts that cover only some of the programs, by halt id. */
 const held = new Map<string, { readonly scope: string; readonly why: string }>();
 let closing = false;
-/** Of the socket that this warden made. */
+/** The inode of the control socket that this supervisor created. */
 let inode: number | null = null;
-lowerPriority(0); // behind the host, whose loop must turn while programs print; before those programs, which it must be able to stop
+lowerPriority(0); // below the host, whose event loop must keep running, but above the programs
 
 const tell = (message: ToHost): void => void (host.writable && host.write(jsonFrame(message)));
 
@@ -51,7 +52,7 @@ function interruptAll(error: string): Promise<unknown> {
   return Promise.all([...executions.values()].map((execution) => execution.interrupt(error)));
 }
 
-/** The halt record has been unreadable for as long as a halt may take, so nothing gets more time. */
+/** Called when the halt record has been unreadable for the whole halt deadline, so programs are killed without any grace. */
 function haltBlind(why: string): void {
   for (const execution of executions.values()) execution.kill('cancelled', why, true);
   halt(why);
@@ -66,9 +67,12 @@ function halt(why: string = haltedBy): number {
   return killed;
 }
 
-/** By the record: the names are of whole groups, so that one whose leader died and left somebody behind is not called stopped. */
+/**
+ * Applies a halt from the halt record. Returns the executions being killed, each of which counts as running until its whole
+ * process group is gone.
+ */
 function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
-  if (!abortsWork({ level })) return []; // work in hand finishes; the host starts nothing new
+  if (!abortsWork({ level })) return []; // running work may finish, and the host starts nothing new
   const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
   const hit = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = hit.map(nameOf);
@@ -80,7 +84,7 @@ function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): stri
   return names;
 }
 
-/** Why this may not start; null = it may. */
+/** Returns why a program in these scopes may not start, or null if it may. */
 function haltOf(scopes: readonly string[]): string | null {
   if (held.size > 0) watch?.look();
   if (halted) return haltedBy;
@@ -93,13 +97,14 @@ function nameOf({ request, execution }: Execution): string {
   return `${request.label} (${execution})`;
 }
 
-/** The host is gone or wants none of this any more. */
+/** Kills all programs and exits, because the host has died or asked for it. */
 function leave(): void {
   if (closing) return;
   closing = true;
   const marks = new Set([...executions.values()].map((execution) => execution.execution));
   const interrupted = interruptAll('the host process has exited');
-  if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true }); // else it is a successor's
+  // Otherwise a successor owns the socket.
+  if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true });
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? interrupted.then(() => killMarked(marks)) : Promise.resolve();
   void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => {
@@ -131,7 +136,7 @@ async function status(): Promise<WardenStatus> {
 }
 
 const pipes = `${settings.record}.pipes`;
-rmSync(pipes, { recursive: true, force: true }); // of a warden that was killed
+rmSync(pipes, { recursive: true, force: true }); // left by a killed supervisor
 mkdirSync(pipes, { recursive: true, mode: 0o700 });
 
 const record = await (async () => {
@@ -190,7 +195,7 @@ function onRequest(message: ToWarden): void {
       return;
     }
     case 'cancel':
-      watch?.look(); // the host may have seen a halt first: then what it ends is named in the answer to that halt
+      watch?.look(); // the host may have seen a halt first, whose acknowledgement must name this program
       return executions.get(message.id)?.stop('cancelled');
     case 'credit':
       return executions.get(message.id)?.credit(message.bytes);
@@ -215,7 +220,7 @@ host.on('error', leave);
 host.on('close', leave);
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) process.on(signal, leave);
 
-/** For people and other processes: one JSON line in, one out. It answers while the host's loop hangs. */
+/** The control socket for users and other processes: one JSON line in, one out. It responds even while the host hangs. */
 const control = createServer((socket) => {
   let text = '';
   socket.on('error', () => undefined);
@@ -244,7 +249,7 @@ rmSync(settings.socket, { force: true });
 control.listen(settings.socket, () => {
   chmodSync(settings.socket, 0o600);
   inode = inodeOf(settings.socket);
-  // Looked before it is ready: what was halted before this moment never starts.
+  // Read the halt record before reporting ready, so that nothing starts under an existing halt.
   if (settings.halt !== undefined)
     watch = watchHalts(settings.halt, { halt: haltByRecord, left, over: ({ id }) => held.delete(id), blind: haltBlind });
   tell({ verb: 'ready', cleaned: record.cleaned });

@@ -1,15 +1,16 @@
 /**
- * Shares lock directories between a real directory and a private view of it. Programs guard a token refresh with such a lock: whoever
- * can create the directory holds it, and touches it to show that it is alive. While one side holds a lock, the other gets a mirror.
+ * Mirrors lock directories between a real directory and a sandbox's private view of it. Agent CLIs guard a token refresh with
+ * such a lock: the process that creates the directory holds it, and updates its mtime as a heartbeat. While one side holds a
+ * lock, a mirror directory blocks the other side.
  */
 import { lstatSync, lutimesSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** No program waits longer for a lock whose holder has stopped touching it. */
+/** No agent CLI waits longer than this for a lock whose heartbeat has stopped. */
 const STALE_MS = 60_000;
 
 interface Lock {
-  /** Differs when the directory was removed and created again, although an inode number may be reused. */
+  /** Changes when the directory is recreated, even if its inode number is reused. */
   readonly identity: string;
   readonly touched: Date;
 }
@@ -25,7 +26,10 @@ export class MirroredLocks {
     this.#view = view;
   }
 
-  /** Mirrors the locks that are held. The result removes the mirrors of the others: call it after their files were passed on. */
+  /**
+   * Mirrors the locks that are held. Returns a function that removes the mirrors of released locks, to be called after the files
+   * they guarded have been synchronized.
+   */
   take(names: readonly string[]): () => void {
     const released: string[] = [];
     for (const name of names) {
@@ -42,7 +46,7 @@ export class MirroredLocks {
     return () => released.forEach((path) => this.#remove(path));
   }
 
-  /** The program has ended, perhaps while it held a lock. */
+  /** Removes all mirrors. Call it when the program has ended, even if it still held a lock. */
   close(): void {
     for (const path of this.#mirrors.keys()) this.#remove(path);
   }
@@ -58,7 +62,7 @@ export class MirroredLocks {
       }
       if (Math.abs(lockAt(path)!.touched.getTime() - touched.getTime()) > 1) lutimesSync(path, touched, touched);
     } catch {
-      // Both sides hold it. The next synchronisation tries again.
+      // Both sides hold the lock. The next synchronization retries.
     }
   }
 
@@ -70,7 +74,7 @@ export class MirroredLocks {
     try {
       if (this.#isMirror(path)) rmdirSync(path);
     } catch {
-      // A program has taken it over.
+      // A program has taken the lock over.
     }
     this.#mirrors.delete(path);
   }

@@ -1,6 +1,7 @@
 /**
- * Decides what a program sees at each path of the full sandbox. The plan is a list of mounts on top of a read-only root, parents
- * before children, so that the most specific entry decides. Both back ends carry out the same plan.
+ * Decides what a program sees at each path of the full Linux sandbox. The plan is a list of mounts on top of a read-only root,
+ * with parents before children, so that the most specific entry wins. Both backends (util-linux and bubblewrap) apply the same
+ * plan.
  */
 import { realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -12,27 +13,30 @@ import type { Mount } from './mount-table.ts';
 export type Wanted =
   /** `source` appears at `path`. */
   | { readonly kind: 'writable' | 'read-only'; readonly path: string; readonly source: string }
-  /** Takes writes and discards them. */
+  /** An overlay that accepts writes without changing the real directory. */
   | { readonly kind: 'layer'; readonly path: string; readonly cache?: CacheLayer }
-  /** hidden: empty and read-only; temp: empty and writable. */
+  /** `hidden` is empty and read-only, and `temp` is empty and writable. */
   | { readonly kind: 'hidden' | 'temp'; readonly path: string };
 
 export type Planned = Wanted & {
   readonly isDirectory: boolean;
-  /** The entry that this one is mounted inside of. */
+  /** The nearest entry above this one. */
   readonly parent: Planned | undefined;
 };
 
-/** Services put their sockets in /run, also after a program has started, so all of it is hidden but these. */
+/** Services may create sockets in /run at any time, so all of it is hidden except these paths. */
 const KEPT_IN_RUN = [
-  // name resolution and user lookup
+  // Name resolution and user lookup.
   'systemd/resolve', 'systemd/userdb', 'nscd', 'avahi-daemon', 'resolvconf',
-  // programs and libraries of NixOS, Guix and container hosts; removable disks; the mark of a container
+  // Programs and libraries of NixOS, Guix and container hosts, removable disks, and the container marker file.
   'current-system', 'booted-system', 'opengl-driver', 'wrappers', 'host/usr', 'media', '.containerenv',
 ].map((name) => `/run/${name}`); // prettier-ignore
 const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
 
-/** At the same path, `extra` takes precedence over `sandbox` unless it only passes the real path through. Without `layers` a layer is read-only. */
+/**
+ * Builds the plan. At the same path, `extra` overrides `sandbox`, unless it only passes the real path through. Without `layers`
+ * (overlay support), overlays become read-only mounts.
+ */
 export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: readonly Mount[], layers: boolean): Planned[] {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
@@ -50,14 +54,14 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
     ...[...home, ...existing(sandbox.layers)].map((path): Wanted => ({ kind: 'layer', path })),
     ...extra.filter(isPassedThrough),
   ];
-  // These are mounted only where the entry above them calls for it.
+  // Entries that are mounted only if their parent entry makes it necessary.
   const conditional = new Map<Wanted, (parent: Planned | undefined) => boolean>();
   const add = (entry: Wanted, when: (parent: Planned | undefined) => boolean): void => {
     wanted.push(entry);
     conditional.set(entry, when);
   };
   const shown = (path: string): Wanted => ({ kind: 'read-only', path, source: realPath(path) ?? path });
-  // A socket cannot be reached through an overlay, and an overlay does not show the mounts below its directory.
+  // A socket cannot be reached through an overlay, and an overlay hides the mounts below its directory.
   for (const path of granted) add(shown(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
   for (const { path } of mounts.filter((mount) => mount.reachable))
     add(shown(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
@@ -78,7 +82,7 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
     const entry = asked.kind === 'layer' && !layers ? shown(path) : asked;
     const applies = conditional.get(asked)?.(parent);
     if (applies === false) continue;
-    decided.add(path); // also when it needs no mount: a later entry for the same path must not take its place
+    decided.add(path); // even if no mount is needed, so that a later entry for the path cannot override it
     if (
       applies === undefined &&
       !changes(entry, parent) &&
@@ -94,7 +98,7 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
 const isPassedThrough = (entry: Wanted): boolean => entry.kind === 'writable' && entry.source === entry.path;
 const isEmpty = (entry: Planned | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
 
-/** False when the entry above already gives the same view. */
+/** Whether the entry needs a mount. It does not if its parent already gives the same view. */
 function changes(entry: Wanted, parent: Planned | undefined): boolean {
   switch (entry.kind) {
     case 'writable':
@@ -110,7 +114,7 @@ function changes(entry: Wanted, parent: Planned | undefined): boolean {
   }
 }
 
-/** A path as it was named and as it really is: a symbolic link in a replaced directory does not exist in the sandbox. */
+/** Returns a path's resolved form, plus its given form if that is a link in /tmp or /run, which the sandbox replaces. */
 function spellings(path: string): string[] {
   const real = path.startsWith('/') ? realPath(path) : null;
   if (real === null) return [];

@@ -1,7 +1,7 @@
-/** Reads the kernel's mount table and tells which mounts a path still leads to. */
+/** Parses the kernel's mount table, and determines which mounts are still reachable by a path. */
 import { within } from '../paths.ts';
 
-/** Paths in mountinfo and fstab are written the same way. */
+/** Escapes a path for fstab, which uses the same octal escapes as mountinfo. */
 export const escaped = (path: string): string =>
   path.replaceAll(/[ \t\n\\]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 const unescaped = (path: string): string =>
@@ -12,11 +12,11 @@ export interface Mount {
   readonly parent: string;
   readonly path: string;
   readonly flags: string;
-  /** False under another mount: no path leads there. */
+  /** False if another mount covers this one. */
   readonly reachable: boolean;
 }
 
-/** The lines of /proc/self/mountinfo. */
+/** Parses the content of /proc/self/mountinfo. */
 export function mountsOf(mountinfo: string): Mount[] {
   const all = mountinfo
     .split('\n')

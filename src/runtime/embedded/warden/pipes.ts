@@ -1,7 +1,7 @@
 /**
- * Real pipes for a child's output. Node gives children sockets, and on Linux a socket cannot be opened again: `echo no >/dev/stderr`,
- * common in scripts, would fail under the warden alone. So two named pipes are made, opened at both ends and unlinked.
- * Elsewhere `/dev/stderr` is a duplicate of the descriptor and Node's own do.
+ * Creates real pipes for a child's output. Node gives children sockets, which Linux cannot reopen, so the common
+ * `echo x >/dev/stderr` would fail under the supervisor. Two named pipes are therefore created, opened at both ends and unlinked.
+ * On other systems `/dev/stderr` duplicates the descriptor, so Node's sockets work.
  */
 import { execFile } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync } from 'node:fs';
@@ -10,28 +10,30 @@ import { join } from 'node:path';
 
 export interface OutputPipe {
   readonly reader: Socket;
-  /** For the child; closed here as soon as it has it. */
+  /** The child's end. This process closes it once the child is spawned. */
   readonly writer: number;
 }
 
 export function openPipe(path: string): OutputPipe {
-  const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK); // first: a writer waits for a reader
+  // Opened first, because opening the writer blocks until there is a reader.
+  const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   return { writer: openSync(path, constants.O_WRONLY), reader: new Socket({ fd, readable: true, writable: false }) };
 }
 
 type Paths = readonly [string, string];
 
-const STOCK = 8; // pairs made by one `mkfifo`: a process for each would cost as much as starting the program
+const STOCK = 8; // pairs created per `mkfifo` call, which costs as much as starting the program
 const stock: Paths[] = [];
 let making: Promise<void> | null = null;
 
-/** Standard output and standard error, made in a directory of ours; null where sockets are as good or pipes are not to be had. */
+/** Returns pipes for stdout and stderr, created in `directory`. Returns null if they are unnecessary or cannot be created. */
 export async function outputPipes(directory: string): Promise<readonly [OutputPipe, OutputPipe] | null> {
   if (process.platform !== 'linux') return null;
   if (stock.length === 0) await (making ?? restock(directory));
   const paths = stock.pop();
   if (paths === undefined) return null;
-  if (stock.length === 0) restock(directory).catch(() => undefined); // while this one runs; told to who comes next
+  // Refills in the background; a failure affects only the next caller.
+  if (stock.length === 0) restock(directory).catch(() => undefined);
   try {
     return [openPipe(paths[0]), openPipe(paths[1])];
   } finally {

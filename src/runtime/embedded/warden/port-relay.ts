@@ -1,6 +1,7 @@
 /**
- * Lets a program without network reach chosen loopback ports of the machine. A small relay inside the sandbox listens on each port and
- * forwards to a Unix socket; the warden listens on that socket and connects to the real port. The sandbox sees no other socket of it.
+ * Lets a sandboxed program without network access reach chosen loopback ports of the machine. A small relay inside the sandbox
+ * listens on each port and forwards to a Unix socket. The supervisor listens on that socket and connects to the real port. None
+ * of the supervisor's other sockets are visible in the sandbox.
  */
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -9,14 +10,14 @@ import { join } from 'node:path';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 
 export interface PortRelay {
-  /** What the sandbox must show for the relay to work. */
+  /** The paths that must be visible in the sandbox for the relay to work. */
   readonly readable: readonly string[];
-  /** Shell text that starts the inner half and waits until it listens. */
+  /** Shell code that starts the relay inside the sandbox and waits until it listens. */
   readonly prelude: string;
   close(): void;
 }
 
-// Passed as text, so that it needs no file of this package inside the sandbox. A machine without IPv6 has no ::1.
+// The inner relay, passed as text so that the sandbox needs no file of this package. It tolerates a missing ::1.
 const INNER = `
 const net = require('net'), fs = require('fs'), [directory, ...ports] = process.argv.slice(1);
 const listen = (port, host) => new Promise((resolve, reject) => net.createServer({ allowHalfOpen: true, noDelay: true }, (near) => {

@@ -1,12 +1,13 @@
 /**
- * Keeps chosen paths inside a writable directory unchanged (`Sandbox.preserved`). A mount on the path itself would not do: it needs the
- * path to exist and makes a rename over it fail. So each directory on the way to such a path is replaced by a private view, in which
+ * Keeps chosen paths inside a writable sandbox directory unchanged (`Sandbox.preserved`). Mounting over the path itself would
+ * require it to exist, and would make a rename over it fail. So each directory that leads to such a path is replaced by a private
+ * view, in which:
  *
- *   - a preserved file is a copy and a preserved directory a layer, and neither is written back;
- *   - every other subdirectory is the real one;
- *   - every other file is a copy, and a change on either side is passed to the other while the program runs (state-view.ts).
+ * - a preserved file is a copy and a preserved directory an overlay, and neither is written back
+ * - every other subdirectory is the real one
+ * - every other file is a copy, synchronized in both directions while the program runs (see `state-view.ts`)
  *
- * The real preserved paths are never reachable for writing, so a crash or a second program at the same time changes nothing.
+ * The real preserved paths are never writable, so neither a crash nor a concurrent program can change them.
  */
 import * as fs from 'node:fs';
 import { join, relative, resolve } from 'node:path';
@@ -18,16 +19,19 @@ import { attempt, View } from './state-view.ts';
 
 export interface Preservation {
   readonly mounts: readonly Wanted[];
-  /** Writes back what may stay and removes the views, once the program has ended. Returns what could not be saved, or ''. */
+  /** Writes back the permitted changes and removes the views, after the program has ended. Returns what failed, or ''. */
   close(): string;
 }
 
-const LINKS_MAX = 40; // as the kernel's limit for one path
-// Of a directory that is copied for every start of a program.
+const LINKS_MAX = 40; // the kernel's limit on symbolic links in one path
+// Limits for a directory that is copied on every start of a program.
 const COPY_ENTRIES_MAX = 2_000;
 const COPY_BYTES_MAX = 20 * 1024 * 1024;
 
-/** `store` is a directory that no sandbox shows. Without `layers`, a preserved directory is a copy, or read-only when it is large. */
+/**
+ * Creates the views in `store`, which no sandbox can see. Without `layers` (overlay support), a preserved directory is copied, or
+ * is read-only if it is large.
+ */
 export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
   const writable = sandbox.writable.map((path) => fs.realpathSync.native(path));
   const home = fs.mkdtempSync(join(store, `${process.pid}-`));
@@ -78,7 +82,9 @@ function copyIfSmall(from: string, to: string): boolean {
   return attempt(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length === 0;
 }
 
-/** `guarded`: by directory, the names in it that must not be replaced. `whole`: the preserved paths, without symbolic links. */
+/**
+ * Returns `guarded`, the names in each directory that must not be replaced, and `whole`, the preserved paths with links resolved.
+ */
 function guardedNames(
   preserved: readonly string[],
   writable: readonly string[],

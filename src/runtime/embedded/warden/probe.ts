@@ -1,6 +1,6 @@
 /**
- * The self-test that a back end must pass before it is used. One shell inside the sandbox tries what must fail and what must work, on
- * files that were made for it, and the result is checked from outside as well.
+ * The self-test that a sandbox backend must pass before it is used. A shell inside the sandbox tries operations that must fail
+ * and operations that must succeed, on files created for the test. The results are checked from outside as well.
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,17 +12,17 @@ import { removeAll } from '../paths.ts';
 
 export interface Probe {
   readonly mode: 'full' | 'network only';
-  /** Whether the back end claims throwaway layers. */
+  /** Whether the backend claims to support discardable overlays. */
   readonly layers: boolean;
-  /** An existing directory in which the probe makes its own. */
+  /** An existing directory, in which the probe creates its own. */
   readonly parent: string;
-  /** The words that start a program in `cwd` under `sandbox`. */
+  /** Returns the arguments that start a program in `cwd` under `sandbox`. */
   readonly launcher: (sandbox: Sandbox, cwd: string) => Promise<readonly string[]>;
 }
 
-const PROBE_MS_MAX = 20_000; // it takes 30 ms, but a busy machine must not lose its sandbox
+const PROBE_MS_MAX = 20_000; // it normally takes 30 ms, but a busy machine must not lose its sandbox
 
-// `$1` is the probe's directory. Each test is a shell builtin, because a process costs more than all of them.
+// `$1` is the probe's directory. The tests use shell builtins, because one process would cost more than all of them.
 const FILES = `
 true >"$1/in/written" || fail "the workspace is not writable"
 read -r text <"$1/out/shown" || fail "files outside the workspace cannot be read"
@@ -32,16 +32,16 @@ read -r text 2>/dev/null <"$1/out/secret" && fail "a hidden file is readable"
 read -r text 2>/dev/null <"$1/out/secrets/secret" && fail "a hidden directory is readable"
 echo x >/dev/null || fail "no /dev/null"`;
 const LAYERS = 'true >"$1/home/written" || fail "cannot write to its home"';
-/** With a capability a program could undo the mounts. The kernel setting is opened and not written. */
+/** A capability would let a program undo the mounts. The kernel setting is only opened for writing, and never changed. */
 const PRIVILEGES = `
 while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 0000000000000000 ] || fail "keeps capabilities";; esac; done </proc/self/status
 true 2>/dev/null >>/proc/sys/vm/swappiness && fail "can change the kernel"`;
-/** `$2` names the network namespace of the machine. */
+/** `$2` identifies the machine's network namespace. */
 const NAMESPACE = 'net=$(readlink /proc/self/ns/net) && [ "$net" != "$2" ] || fail "shares the network of the machine"';
-/** Seatbelt has one filter for all sockets. `$2` is a socket that the probe listens on, `$3` is Node. */
+/** For macOS, where Seatbelt has one filter for all sockets. `$2` is a socket that the probe listens on, and `$3` is Node. */
 const SOCKET = `"$3" -e 'net.connect(process.argv[1], () => process.exit(1)).on("error", () => {})' "$2" || fail "can connect to a socket outside"`;
 
-/** Returns why the back end does not confine, or ''. */
+/** Returns why the backend fails to confine a program, or '' if it passes. */
 export async function probe({ mode, layers, parent, launcher }: Probe): Promise<string> {
   let top: string | undefined;
   let closeSocket: (() => void) | undefined;
@@ -87,7 +87,7 @@ export async function probe({ mode, layers, parent, launcher }: Probe): Promise<
 function run([program, ...args]: readonly string[], cwd: string): Promise<string> {
   const env = { PATH: `/usr/bin:/bin:${process.env.PATH ?? ''}` };
   return new Promise((resolve) => {
-    // A back end reports on descriptor 3 that it stands.
+    // A backend signals readiness on fd 3, so that must be open.
     const argv = ['-c', 'exec "$@" 3>/dev/null', 'sh', program!, ...args];
     execFile('/bin/sh', argv, { cwd, env, timeout: PROBE_MS_MAX, killSignal: 'SIGKILL' }, (error, stdout, stderr) => {
       const ending = error?.killed === true ? `no result within ${PROBE_MS_MAX / 1000} s` : 'the self-test did not run';
@@ -97,7 +97,7 @@ function run([program, ...args]: readonly string[], cwd: string): Promise<string
 }
 
 async function listen(): Promise<{ path: string; close: () => void }> {
-  const directory = mkdtempSync('/tmp/skein-probe-'); // short, because a socket's path ends at 103 bytes
+  const directory = mkdtempSync('/tmp/skein-probe-'); // short, because a socket path is limited to 103 bytes
   const path = join(directory, 'socket');
   const server = createServer((socket) => socket.destroy()).listen(path);
   await once(server, 'listening');

@@ -1,6 +1,7 @@
 /**
- * The machine's processes as the warden needs them: identity (pid and start), groups, memory, and the mark that finds a child which
- * left its group. Reads /proc where there is one and asks `ps` elsewhere. It never kills a pid whose identity it did not check.
+ * The process supervisor's view of the machine's processes: their identity (pid and start time), process groups and resource
+ * usage. Every supervised program carries an inherited mark, by which descendants that left its group are found. It reads /proc
+ * if available and runs `ps` otherwise. It never kills a pid whose identity it has not checked.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -8,17 +9,17 @@ import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'nod
 import { setTimeout } from 'node:timers/promises';
 import { getPriority, setPriority } from 'node:os';
 
-/** In the environment of everything the warden starts. */
+/** The environment variable that carries the execution id in every supervised program. */
 export const MARKER = 'SKEIN_EXEC';
 
 const proc: boolean = existsSync('/proc/self/stat');
-// Start times count from boot: without the boot, a pid and its start could come again after one.
+// Start times count from boot, so the boot id is needed to keep them unique across reboots.
 const boot: string = proc ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').slice(0, 8) : '';
-const PAGE_BYTES = 4096; // of every Linux where Node is published, but for some arm64 kernels: there memory reads too low
-const PASSES_MAX = 50; // a process that forks while it is being listed is met again in the next pass
-const DYING_MS = 5; // a killed process must get its turn on a busy machine before it is gone
-const TMPFS = 0x0102_1994; // as statfs calls it
-const START_WORDS = 5; // `Tue Dec 22 17:32:23 2026`
+const PAGE_BYTES = 4096; // some arm64 kernels use larger pages, and memory is underreported there
+const PASSES_MAX = 50; // a process that forks during the scan is caught by the next pass
+const DYING_MS = 5; // gives a killed process time to be scheduled and exit on a busy machine
+const TMPFS = 0x0102_1994; // the file system type that statfs reports
+const START_WORDS = 5; // as in `Tue Dec 22 17:32:23 2026`
 const MARKED = new RegExp(`(?:^|[ \\0])${MARKER}=([^ \\0]+)`);
 
 function ps(...columns: string[]): Promise<string> {
@@ -29,7 +30,7 @@ function ps(...columns: string[]): Promise<string> {
   });
 }
 
-/** Fields of /proc/<pid>/stat from the third (state) on; the second may hold spaces and brackets. */
+/** Returns the fields of /proc/<pid>/stat from the third (state) on. The second may contain spaces and parentheses. */
 function stat(pid: number): string[] | null {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -39,7 +40,7 @@ function stat(pid: number): string[] | null {
   }
 }
 
-/** When the process started, in words that only that process has; null when it is gone (a zombie is gone). */
+/** Returns the process's start time as an opaque string, or null if it has exited or is a zombie. */
 export async function startOf(pid: number): Promise<string | null> {
   if (proc) {
     const fields = stat(pid);
@@ -49,38 +50,40 @@ export async function startOf(pid: number): Promise<string | null> {
   return text === '' ? null : text;
 }
 
-/** False when nothing of the group is left. */
+/** Signals a process group. Returns false if the group no longer exists. */
 export function signalGroup(pid: number, signal: NodeJS.Signals): boolean {
   try {
     process.kill(-pid, signal);
     return true;
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'; // macOS says so of a group of zombies
+    return (error as NodeJS.ErrnoException).code === 'EPERM'; // macOS reports this for a group of zombies
   }
 }
 
-/** Signals a group without its leader, whose end would take a whole sandbox with it at once. Linux only. */
+/** Signals a group except its leader, whose exit would tear down the whole sandbox at once. Linux only. */
 export function signalMembers(leader: number, signal: NodeJS.Signals): void {
   for (const pid of readdirSync('/proc').map(Number)) {
     if (!Number.isInteger(pid) || pid === leader || stat(pid)?.[2] !== String(leader)) continue;
     try {
       process.kill(pid, signal);
     } catch {
-      // gone meanwhile
+      // It has already exited.
     }
   }
 }
 
 /**
- * The number by which everything of an execution is found. On Linux it is the soft limit on file locks, which no kernel has looked at
- * since 2.4: children inherit it, whatever becomes of their environment, their session and their parent. Always 15 digits, as no limit
- * has that somebody set.
+ * Returns the number that marks all processes of an execution. On Linux it is stored as the soft limit on file locks, which
+ * kernels since 2.4 ignore. Children inherit it even if they change their environment, session or parent. It always has 15
+ * digits, which distinguishes it from a real limit.
  */
 function markOf(execution: string): string {
   return String(2 ** 48 + createHash('sha256').update(execution).digest().readUIntBE(0, 6));
 }
 
-/** What /bin/sh does before it becomes a program. dash and busybox say -w, bash says -x; where neither works the environment has to do. */
+/**
+ * Returns shell code that sets the mark. dash and busybox use -w, and bash uses -x. If both fail, only `MARKER` identifies it.
+ */
 export function marking(execution: string): string {
   const mark = markOf(execution);
   return `{ ulimit -S -w ${mark} || ulimit -S -x ${mark}; } 2>/dev/null; `;
@@ -91,7 +94,7 @@ function markIn(environment: string): string | null {
   return execution === undefined ? null : markOf(execution);
 }
 
-/** Null: it has none, is gone, or is another user's. */
+/** Returns a process's mark, or null if it has none, has exited or belongs to another user. */
 function readMark(pid: number): string | null {
   const read = (file: string): string => {
     try {
@@ -113,10 +116,10 @@ interface Row {
   readonly mark: string | null;
 }
 
-/** The last look. Whose a process is stays true when its parent is gone and, on macOS, its environment with the mark. */
+/** The previous scan. It remembers a process's owner after its parent exits and, on macOS, after its environment is lost. */
 let seen: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
 
-/** `withMarks` is for macOS, where asking for them takes longer than all the rest. */
+/** Lists all processes. `withMarks` matters only on macOS, where reading the marks takes longer than everything else. */
 async function table(withMarks: boolean): Promise<Row[]> {
   if (proc) {
     return readdirSync('/proc').flatMap((name) => {
@@ -143,7 +146,10 @@ async function table(withMarks: boolean): Promise<Row[]> {
   });
 }
 
-/** Every process that is of one of `marks`: by its own mark, its group's, or an ancestor's. `leaders`: the mark of a group. */
+/**
+ * Returns the processes that belong to one of `marks`, by their own mark, their group's or an ancestor's. `leaders` maps process
+ * groups to marks.
+ */
 async function look(
   marks: ReadonlySet<string>,
   leaders: ReadonlyMap<number, string>,
@@ -152,7 +158,7 @@ async function look(
   const rows = await table(withMarks);
   const byPid = new Map(rows.map((row) => [row.pid, row]));
   const ownerOf = (row: Row): string | null => {
-    const met = new Set<Row>(); // the table changes while it is read: there may be a circle
+    const met = new Set<Row>(); // the table changes while it is read, so parent links may form a cycle
     for (let at: Row | undefined = row; at !== undefined && !met.has(at); at = byPid.get(at.parent)) {
       if (at.mark !== null && marks.has(at.mark)) return at.mark;
       const led = leaders.get(at.group);
@@ -166,7 +172,7 @@ async function look(
   return owned.filter((row): row is Row & { owner: string } => row.owner !== null);
 }
 
-/** Kills every process of these executions; answers how many there were, when they are gone. */
+/** Kills every process of these executions. Resolves with their number once they have exited. */
 export async function killMarked(executions: ReadonlySet<string>): Promise<number> {
   const marks = new Set(Array.from(executions, markOf));
   const killed = new Set<number>();
@@ -180,7 +186,7 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
       try {
         process.kill(pid, 'SIGKILL');
       } catch {
-        // gone meanwhile
+        // It has already exited.
       }
     }
     // oxlint-disable-next-line no-await-in-loop -- waits for the kernel
@@ -189,12 +195,12 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
   return killed.size;
 }
 
-/** What a program uses now, with everything that it started. */
+/** The current resource usage of a program and all its descendants. */
 export interface Uses {
-  /** Resident bytes, and what lies in a /tmp of its own; a page that two of them share counts twice. */
+  /** Resident bytes, plus the content of its private /tmp. A page shared by two processes counts twice. */
   memory: number;
   processes: number;
-  /** Open files; 0 where they were not asked for or cannot be seen. */
+  /** Open files. 0 if they were not requested or cannot be read. */
   files: number;
 }
 
@@ -202,11 +208,11 @@ function openFiles(pid: number): number {
   try {
     return readdirSync(`/proc/${pid}/fd`).length;
   } catch {
-    return 0; // gone meanwhile, or there is no /proc
+    return 0; // it has exited, or there is no /proc
   }
 }
 
-/** In memory, and of no process: what a sandbox holds in its /tmp, with /dev/shm and what was written to its home. */
+/** Returns the size of a sandbox's tmpfs: its /tmp, /dev/shm and writes to its home. That memory is charged to no process. */
 function ownFiles(pid: number): number {
   try {
     const path = `/proc/${pid}/root/tmp`;
@@ -214,11 +220,11 @@ function ownFiles(pid: number): number {
     const { type, blocks, bfree, bsize } = statfsSync(path);
     return type === TMPFS ? (blocks - bfree) * bsize : 0;
   } catch {
-    return 0; // as above
+    return 0; // it has exited, or there is no /proc
   }
 }
 
-/** By the pid of each program. */
+/** Measures the usage of each program, keyed by its pid. */
 export async function usesOf(
   programs: readonly { readonly pid: number; readonly execution: string }[],
   withFiles = false,
@@ -229,7 +235,7 @@ export async function usesOf(
   for (const { pid, parent, bytes, owner } of await look(new Set(byMark.keys()), leaders, false)) {
     const leader = byMark.get(owner)!;
     const sum = uses.get(leader)!;
-    // What sets up a sandbox may stay outside of it; its child is in it.
+    // The leader may stay outside the sandbox that it sets up, so read the tmpfs through its child.
     sum.memory += bytes + (parent === leader ? ownFiles(pid) : 0);
     sum.processes += 1;
     if (withFiles) sum.files += openFiles(pid);

@@ -1,6 +1,6 @@
 /**
- * The file that says which groups a warden has started, so that its successor can end them: one line when a group exists and before
- * its command runs, one when it is over. Written, not synced: it must outlive processes, and after a power cut there are none.
+ * The file that lists the process groups a supervisor has started, so that its successor can kill them. One line is appended
+ * before a command runs, and one when its group has ended. It is not synced, because no process survives a power failure.
  */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -21,7 +21,7 @@ export interface Record {
   close(): void;
 }
 
-const GONE_MS_MAX = 2_000; // a killed group is gone in milliseconds unless it sits in the kernel; then waiting longer does not help
+const GONE_MS_MAX = 2_000; // a killed group exits in milliseconds, unless it is stuck in the kernel
 
 export function openRecord(file: string): Record {
   mkdirSync(dirname(file), { recursive: true });
@@ -41,7 +41,7 @@ function read(file: string): { live: Recorded[]; executions: Set<string> } {
   try {
     text = readFileSync(file, 'utf8');
   } catch {
-    // the first warden of this run
+    // No file yet: this is the run's first supervisor.
   }
   for (const line of text.split('\n')) {
     try {
@@ -52,20 +52,20 @@ function read(file: string): { live: Recorded[]; executions: Set<string> } {
         executions.add(entry.execution);
       }
     } catch {
-      // the last line of a writer that was killed: its child was never released
+      // A line truncated by a crash. Its child was never released, so its command never ran.
     }
   }
   return { live: [...live.values()], executions };
 }
 
-/** Ends what the file's last writer left alive and empties the file. The writer must be dead. */
+/** Kills the processes that the file's last writer left running, and empties the file. That writer must be dead. */
 export async function cleanUp(file: string): Promise<Cleaned> {
   const { live, executions } = read(file);
   if (executions.size === 0) return { groups: 0, escaped: 0 };
   const found: Recorded[] = [];
   for (const recorded of live) {
     // oxlint-disable-next-line no-await-in-loop -- as few as agents at once
-    if ((await startOf(recorded.pid)) !== recorded.start) continue; // over, or the pid is someone else's by now
+    if ((await startOf(recorded.pid)) !== recorded.start) continue; // it has exited, or the pid was reused
     signalGroup(recorded.pid, 'SIGKILL');
     found.push(recorded);
   }

@@ -1,13 +1,13 @@
-/** Why a Linux machine forbids the namespaces that a sandbox needs, and what its user can do about it. */
+/** Diagnoses why a Linux machine forbids the namespaces that a sandbox needs, and tells the user how to allow them. */
 import { existsSync, readFileSync } from 'node:fs';
 import { findTool } from './sandbox.ts';
 
 export interface Restrictions {
   readonly hasBubblewrap: boolean;
   readonly inContainer: boolean;
-  /** AppArmor gives user namespaces only to programs with a profile, as on Ubuntu 24.04. */
+  /** AppArmor allows user namespaces only for programs with a profile, as on Ubuntu 24.04. */
   readonly appArmor: boolean;
-  /** The `sysctl` assignment that would turn user namespaces on; null when no setting turns them off. */
+  /** The `sysctl` assignment that would enable user namespaces, or null if no setting disables them. */
   readonly sysctl: string | null;
 }
 
@@ -25,12 +25,12 @@ export function readRestrictions(): Restrictions {
   };
 }
 
-/** One sentence for a machine on which no sandbox could be set up. */
+/** Returns one sentence of advice for a machine on which no sandbox could be set up. */
 export function namespaceRemedy({ hasBubblewrap, inContainer, appArmor, sysctl }: Restrictions = readRestrictions()): string {
   const allow = (assignment: string): string => `sudo sysctl -w ${assignment}`;
   const unrestricted = allow('kernel.apparmor_restrict_unprivileged_userns=0');
   if (inContainer) {
-    // A container cannot change the kernel's settings, and nothing installed inside it lifts its system call filter.
+    // A container cannot change kernel settings, and nothing installed inside it can lift its system call filter.
     const host = [...(sysctl === null ? [] : [allow(sysctl)]), ...(appArmor ? [unrestricted] : [])].join(' && ');
     const options = ['seccomp', 'apparmor', 'systempaths'].map((name) => `--security-opt ${name}=unconfined`).join(' ');
     const install = hasBubblewrap ? '' : 'install bubblewrap in the image and ';

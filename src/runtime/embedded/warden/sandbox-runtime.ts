@@ -1,7 +1,7 @@
 /**
- * The sandbox of macOS: the optional package `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a Seatbelt profile.
- * Seatbelt allows or denies and mounts nothing, so there are no layers, and a hidden or preserved path gives an error. On Linux the
- * package uses bubblewrap, which is how this adapter is tested.
+ * The macOS sandbox backend. The optional package `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a Seatbelt
+ * profile. Seatbelt only allows or denies access and mounts nothing, so there are no overlays, and using a hidden path or writing
+ * to a preserved one fails with an error. On Linux the package uses bubblewrap, which is how this adapter is tested.
  */
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -14,9 +14,11 @@ import { listeningSockets } from './host-sockets.ts';
 export interface RuntimeBackend {
   readonly kind: 'sandbox-runtime';
   readonly layers: false;
-  /** The words to put before a program's own. `prelude` is shell text that runs inside the sandbox first. */
+  /**
+   * Returns the arguments to prepend to the program's command line. `prelude` is shell code that runs first inside the sandbox.
+   */
   launcher(sandbox: Sandbox, prelude: string): Promise<string[]>;
-  /** Call it once for each launcher, when its program has ended. */
+  /** Call once per launcher, after its program has ended. */
   release(): void;
 }
 
@@ -28,7 +30,7 @@ const SERVICES = [
   'com.apple.SystemConfiguration.DNSConfiguration',
 ];
 
-/** @throws Error with the command that installs the package, when it is missing. */
+/** Loads the package. @throws Error with the install command if it is missing. */
 export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   const { SandboxManager, getDefaultWritePaths } = await import('@anthropic-ai/sandbox-runtime').catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
@@ -36,23 +38,24 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   });
   let turn: Promise<unknown> = Promise.resolve();
   const launcher = async (sandbox: Sandbox, prelude: string): Promise<string[]> => {
-    // The package is never initialized: that would start its proxy, and a program has either the whole network or none.
+    // The package is never initialized, because that would start its proxy. A program gets either full network access or none.
     SandboxManager.updateConfig(configOf(sandbox, getDefaultWritePaths()));
-    // Git treats a configuration file that it may not read as a fatal error.
+    // Git treats an unreadable configuration file as a fatal error.
     const hidesGitConfig =
       sandbox.hidden?.some((path) => basename(path) === '.gitconfig' || path.endsWith('/git/config')) === true;
     const git = hidesGitConfig ? 'export GIT_CONFIG_GLOBAL=/dev/null; ' : '';
     // The package sets TMPDIR to a directory that all programs share, so the program's own is passed as an argument.
     const temp = 'if [ -n "$1" ]; then TMPDIR=$1; else unset TMPDIR; fi; shift; ';
     const line = await SandboxManager.wrapWithSandbox(temp + git + prelude + INIT, '/bin/sh');
-    // The line ends in `sh -c SCRIPT`, so the program's arguments follow as they are and never become shell text.
+    // The line ends in `sh -c SCRIPT`, so the program's arguments are passed verbatim and never parsed by a shell.
     return ['/bin/sh', '-c', `exec ${line} skein-init "$TMPDIR" "$@"`, 'skein-sandbox'];
   };
   return {
     kind: 'sandbox-runtime',
     layers: false,
     launcher(sandbox, prelude) {
-      const result = turn.then(() => launcher(sandbox, prelude)); // the package has one configuration for the whole process
+      // Serialized, because the package has one configuration per process.
+      const result = turn.then(() => launcher(sandbox, prelude));
       turn = result.catch(() => undefined);
       return result;
     },
@@ -60,11 +63,11 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   };
 }
 
-/** `defaults`: what the package makes writable by itself. */
+/** Builds the package's configuration. `defaults` are the paths that it makes writable on its own. */
 function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntimeConfig {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const literal = (paths: readonly string[]): { path: string; literal: true }[] =>
-    [...new Set(paths)].map((path) => ({ path, literal: true })); // else `[` and `*` in a name would make it a pattern
+    [...new Set(paths)].map((path) => ({ path, literal: true })); // otherwise `[` and `*` in a name would make it a glob
   const isLinux = process.platform === 'linux';
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
   const sockets = existing(sandbox.sockets);
@@ -79,9 +82,9 @@ function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntime
     network: {
       ...(sandbox.network ? {} : { allowedDomains: [] }),
       deniedDomains: [],
-      allowLocalBinding: true, // tests start servers
+      allowLocalBinding: true, // tests often start local servers
       allowUnixSockets: [...writable, ...sockets],
-      allowAllUnixSockets: isLinux, // there the package has no filter by path, so the sockets are hidden instead
+      allowAllUnixSockets: isLinux, // on Linux the package cannot filter by path, so sockets are hidden instead
       allowMachLookup: SERVICES,
     },
     filesystem: {
@@ -93,8 +96,8 @@ function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntime
     },
     allowPty: true,
     allowGitConfig: true,
-    enableWeakerNetworkIsolation: sandbox.network, // the service that verifies TLS certificates
-    ripgrep: { command: 'true' }, // it would search the working directory for files to protect, and none there is writable
+    enableWeakerNetworkIsolation: sandbox.network, // allows the service that verifies TLS certificates
+    ripgrep: { command: 'true' }, // skips its search of the working directory, where nothing is writable anyway
   };
   // The type requires `allowedDomains`, but leaving it out is the only way to ask for an unrestricted network.
   return config as SandboxRuntimeConfig;

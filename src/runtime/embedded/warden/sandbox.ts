@@ -1,7 +1,7 @@
 /**
- * Finds out which sandbox this machine can give and wraps a program's command line in it: Linux namespaces through util-linux or
- * bubblewrap (mount-plan.ts), and Seatbelt on macOS (sandbox-runtime.ts). docs/guides/sandbox.md lists the limits.
- * A program that a signal ended is reported by its shell as exit code 128 + signal.
+ * Detects which sandbox this machine supports, and wraps a program's command line in it. Linux uses namespaces through util-linux
+ * or bubblewrap (`mount-plan.ts`), and macOS uses Seatbelt (`sandbox-runtime.ts`). docs/guides/sandbox.md lists the limits. A
+ * sandboxed program that is killed by a signal is reported with exit code 128 + signal.
  */
 import {
   accessSync,
@@ -29,28 +29,28 @@ import type { RuntimeBackend } from './sandbox-runtime.ts';
 
 export interface SandboxFound {
   readonly mode: Sandbox['mode'];
-  /** Why not more than this, or what falls short in it; empty when nothing does. */
+  /** Why a stronger mode is unavailable, or what this mode lacks here. Empty if nothing is missing. */
   readonly why: string;
 }
 
 export type Wrapped =
-  /** `release` is called once the program has ended, and returns a problem to report or ''. */
+  /** Call `release` after the program has ended. It returns a problem to report, or ''. */
   | { readonly ok: true; readonly argv: readonly string[]; readonly release?: () => string }
   | { readonly ok: false; readonly why: string };
 
 type Found = SandboxFound & { readonly backend?: Backend | RuntimeBackend };
 
 const RANK = { none: 0, 'network only': 1, full: 2 } as const;
-/** File systems that can hold the writable half of an overlay, as statfs names them: ext4, XFS, Btrfs, tmpfs, F2FS. */
+/** The statfs types of file systems that can be an overlay's upper directory: ext4, XFS, Btrfs, tmpfs and F2FS. */
 const UPPER_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994, 0xf2f5_2010]);
 
-/** What this machine lets an unprivileged program be kept from; tried once in each process, about 30 ms. */
+/** Returns the strongest sandbox mode available on this machine. It is probed once per process, which takes about 30 ms. */
 export async function detectSandbox(): Promise<SandboxFound> {
   const { mode, why } = await probed();
   return { mode, why };
 }
 
-/** Whether `Sandbox.layers` and `Sandbox.home` take writes on this machine. */
+/** Whether this machine supports overlays, which make `Sandbox.layers` and `Sandbox.home` writable. */
 export async function hasLayers(): Promise<boolean> {
   return (await probed()).backend?.layers === true;
 }
@@ -64,7 +64,7 @@ export async function layersOnDisk(directory: string): Promise<boolean> {
 
 const WRITE_THEN_START = '{ mkdir -p "${1%/*}" && printf %s "$2" >"$1"; } 2>/dev/null; shift 2; exec "$@"';
 
-/** The same program, started inside what `sandbox` asks for; refused when this machine cannot give that much. */
+/** Returns the command line that runs the program inside `sandbox`. Fails if this machine cannot provide that mode. */
 export async function sandboxed(
   argv: readonly string[],
   cwd: string,
@@ -88,15 +88,15 @@ export async function sandboxed(
     // On macOS a program shares the machine's loopback interface.
     if (!sandbox.network && ports.length > 0 && process.platform === 'linux')
       relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
-    // The package forbids writes to names such as .git/hooks and .vscode anywhere below this process's working directory.
+    // The package forbids writes to names such as .git/hooks below this process's working directory, so use an empty one.
     if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
     else if (sandbox.mode === 'full' && preserved.length > 0)
       preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
     for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
-      removeAll(path); // an overlay refuses what an earlier try left
+      removeAll(path); // an overlay rejects the leftovers of an earlier attempt
       mkdirSync(path);
     }
-    // A program that lies in /tmp is shown with what lies beside it.
+    // The sandbox replaces /tmp, so a program located there needs its directory made visible.
     const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;
     const readable = [...(sandbox.readable ?? []), program, ...(relay?.readable ?? [])];
     const chosen = backend.kind === 'sandbox-runtime' ? backend : { ...backend, layers: backend.layers && layers };
@@ -107,7 +107,7 @@ export async function sandboxed(
     return { ok: true, argv: [...words, ...writing, ...argv], release };
   } catch (cause) {
     release();
-    return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // a writable directory that is not there
+    return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // for example, a writable directory does not exist
   }
 }
 
@@ -128,14 +128,16 @@ async function wrap(
   return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
 }
 
-/** Holds programs' copies of logins, in directories named `<pid>-…`. No sandbox shows it. */
+/**
+ * The directory for programs' private views, including copied logins, in subdirectories named `<pid>-…`. No sandbox can see it.
+ */
 export function viewStore(): string {
   return join(fixtures(), 'views');
 }
 
 let made = '';
 
-/** A directory that stays and that all processes of this user share: what every sandbox mounts, and where the probe writes. */
+/** Returns a persistent directory shared by this user's processes, with the files that every sandbox mounts and the probes. */
 function fixtures(): string {
   if (made !== '' && existsSync(join(made, 'empty'))) return made;
   for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
@@ -149,7 +151,7 @@ function fixtures(): string {
       if (process.platform === 'linux') removeAbandoned(join(directory, 'probes'));
       return (made = realpathSync(directory));
     } catch {
-      // a home that cannot be written to
+      // Not writable, so try the next location.
     }
   }
   throw new Error(`cannot write to ${cacheHome()} or ${tmpdir()}`);
@@ -159,11 +161,11 @@ function link(target: string, path: string): void {
   try {
     if (entryAt(path) === null) symlinkSync(target, path);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error; // else another process was faster
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error; // EEXIST means that another process created it first
   }
 }
 
-/** The system's own programs come before those on PATH. */
+/** Finds an executable, preferring the system directories to those on PATH. */
 export function findTool(name: string): string | null {
   for (const directory of ['/usr/bin', '/bin', '/usr/sbin', '/sbin', '/usr/local/bin', ...(process.env.PATH ?? '').split(':')]) {
     const path = join(directory, name);
@@ -171,7 +173,7 @@ export function findTool(name: string): string | null {
       accessSync(path, constants.X_OK);
       return path;
     } catch {
-      // not here
+      // Not in this directory.
     }
   }
   return null;

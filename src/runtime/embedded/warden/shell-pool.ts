@@ -1,7 +1,8 @@
 /**
- * Reusable shells that start Skein's own git commands. Forking the warden costs more CPU time than most of those commands do, and
- * forking a shell costs next to nothing. Each shell leads a process group and runs one command at a time, so that the warden records
- * and kills it like any other program. An idle shell ends when its input does, that is, with the warden.
+ * A pool of reusable shells that start Skein's own git commands. Forking the supervisor costs more CPU than most of those
+ * commands, while forking a shell costs almost nothing. Each shell leads a process group and runs one command at a time, so the
+ * supervisor records and kills it like any other program. An idle shell exits when its stdin closes, so it never outlives the
+ * supervisor.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +15,7 @@ import { closeWriters, openPipe } from './pipes.ts';
 import { marking } from './process-table.ts';
 
 export interface ShellCommand {
-  /** The first word is an absolute path. */
+  /** `argv[0]` is an absolute path. */
   readonly argv: readonly string[];
   readonly cwd: string;
   readonly env: Readonly<Record<string, string>>;
@@ -22,31 +23,31 @@ export interface ShellCommand {
   readonly execution: string;
 }
 
-/** A command that has a process group and has not begun. */
+/** A command that has a process group but does not run until `release` is called. */
 export interface Held {
   readonly pid: number;
   /** Standard output and standard error. */
   readonly output: readonly Readable[];
   readonly ended: Promise<readonly [exitCode: number | null, signalName: string | null]>;
   release(): void;
-  /** Keeps the shell for another command. Only after `ended`, and when the output was read to its end. */
+  /** Returns the shell to the pool. Call it only after `ended`, and after the output has been read to its end. */
   reuse(): void;
 }
 
 interface Shell {
   readonly process: ChildProcessByStdio<Writable, Readable, null>;
   readonly pipes: readonly string[];
-  /** Called with the exit status of the current command, or with the shell's own end. */
+  /** Called with the exit status of the current command, or of the shell itself if it exits. */
   report: (exitCode: number | null, signalName: string | null) => void;
 }
 
 const IDLE_MAX = 8;
-const STDIN_LENGTH_MAX = 32 * 1024; // it travels as shell text
+const STDIN_LENGTH_MAX = 32 * 1024; // stdin is passed as part of the shell command
 const SIGNAL_NAMES = new Map(Object.entries(constants.signals).map(([name, number]) => [128 + number, name]));
 const idle: Shell[] = [];
 const compiled = new Map<string, boolean>();
 
-/** Null when the command has to be started on its own. `directory` is the warden's own, for named pipes. */
+/** Prepares a command in a pooled shell. Returns null if it must be spawned directly. Named pipes are created in `directory`. */
 export async function holdInShell(command: ShellCommand, directory: string): Promise<Held | null> {
   const shell = suits(command) ? (idle.pop() ?? (await startShell(directory))) : null;
   if (shell === null) return null;
@@ -72,7 +73,7 @@ export async function holdInShell(command: ShellCommand, directory: string): Pro
   };
 }
 
-/** Ends the idle shells and waits for them, so that the CPU time of their commands counts as the warden's. */
+/** Kills the idle shells and waits for them, so that the CPU time of their commands is attributed to the supervisor. */
 export async function closeShells(): Promise<void> {
   await Promise.all(
     idle.splice(0).map(({ process: shell }) => (shell.kill('SIGKILL') ? once(shell, 'exit') : Promise.resolve())),
@@ -90,7 +91,7 @@ function suits({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
   );
 }
 
-/** A wrapper script may leave anything running, so it gets a group of its own, which is killed when it ends. */
+/** Only ELF binaries are pooled. A wrapper script may leave processes running, so it needs its own group to kill. */
 function isCompiled(path: string): boolean {
   if (!compiled.has(path)) {
     const magic = Buffer.alloc(4);
@@ -99,14 +100,17 @@ function isCompiled(path: string): boolean {
       readSync(fd, magic);
       closeSync(fd);
     } catch {
-      // It can be executed but not read.
+      // The file is executable but not readable.
     }
     compiled.set(path, magic.toString('latin1') === '\u007FELF');
   }
   return compiled.get(path)!;
 }
 
-/** The braces keep a line that was cut off from running. `kill` ends what a filter or hook left; the shell itself traps it. */
+/**
+ * Builds the shell line. The braces keep a truncated line from running. `kill` ends any processes left by a git filter or hook,
+ * and the shell itself traps that signal.
+ */
 function lineOf({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
   const variables = Object.entries(env).map(([name, value]) => singleQuoted(`${name}=${value}`));
   const run = `(${marking(execution)}cd -P ${singleQuoted(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(singleQuoted).join(' ')})`;
@@ -136,11 +140,11 @@ function startShell(parent: string): Promise<Shell | null> {
       rmSync(directory, { recursive: true, force: true });
     };
     child.once('error', () => gone(null, null)).once('exit', gone);
-    child.stdin.on('error', () => undefined); // its exit says more
+    child.stdin.on('error', () => undefined); // the exit status reports any failure
     child.stdout.on('data', (line: Buffer) => shell.report(Number(line.toString()), null));
-    // With the trap the shell outlives SIGTERM, and git has the usual grace period to remove its lock files.
+    // The trap lets the shell survive SIGTERM, so git has the usual grace period to remove its lock files.
     child.stdin.write(
       `trap : INT TERM; PATH=${singleQuoted(process.env.PATH ?? '/usr/bin:/bin')} mkfifo -m 600 ${pipes.map(singleQuoted).join(' ')}; echo $?\n`,
     );
-  }).catch(() => null); // a full disk
+  }).catch(() => null); // for example, a full disk
 }

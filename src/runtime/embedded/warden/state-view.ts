@@ -1,6 +1,6 @@
 /**
- * A private view of a program's state directory (see preserved.ts). Changes to its files are passed in both directions as soon as the
- * kernel reports them, so that the program, its siblings and the user's own session share one login.
+ * A sandboxed program's private view of its state directory (see `preserved.ts`). File changes are synchronized in both
+ * directions as soon as the kernel reports them, so that the program, other agents and the user's own session share one login.
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -10,15 +10,17 @@ import { MirroredLocks } from './mirrored-locks.ts';
 
 const INCOMING = '.skein-incoming-';
 const POLL_MS = 250; // for changes that the kernel does not report
-/** Locks are not copied, nor are the files that name their owner by a process id, nor half-written files. */
+/** Files that are never copied: locks, lock owner files and temporary files. */
 const PRIVATE = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
-/** Logs and large files are shared by a hard link. Nothing else is: Codex does not save a login whose file has a second link. */
+/**
+ * Logs and large files are shared by a hard link. Other files are not, because Codex will not save a login with a second link.
+ */
 const LOG = /\.(?:jsonl|log)$|history$/;
 const COPY_BYTES_MAX = 1024 * 1024;
 const DATABASE = /\.(?:db|sqlite3?)$/;
 const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 
-/** Identifies a version of a regular file; null for anything else. */
+/** Returns a string that changes whenever a regular file does, or null for anything else. */
 export function versionOf(path: string): string | null {
   const entry = entryAt(path);
   return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
@@ -28,12 +30,12 @@ export class View {
   readonly real: string;
   readonly view: string;
   readonly #guarded: ReadonlySet<string>;
-  /** Names that are mounted from the real directory and need no synchronisation. */
+  /** Names that are mounted from the real directory, and so need no synchronization. */
   readonly #mounted = new Set<string>();
-  /** The versions on both sides when they last agreed. */
+  /** The file versions on both sides at their last synchronization. */
   readonly #agreed = new Map<string, { readonly real: string | null; readonly view: string | null }>();
   readonly #logins = new Map<string, LoginMerge>();
-  /** Where logins that are symbolic links really are. */
+  /** The resolved paths of login files that are symbolic links. */
   readonly #targets = new Map<string, string>();
   readonly #locks: MirroredLocks;
   readonly #followers: { close(): void }[] = [];
@@ -45,10 +47,10 @@ export class View {
     this.#locks = new MirroredLocks(real, view);
   }
 
-  /** Fills the view and returns the real paths to mount into it. */
+  /** Fills the view, and returns the real paths to mount into it. */
   populate(): string[] {
     fs.mkdirSync(this.view, { mode: 0o700 });
-    // All users of a SQLite database must share one write-ahead log, also when the last one has removed it.
+    // All users of a SQLite database must share one write-ahead log, so recreate it if the last user removed it.
     for (const name of namesIn(this.real).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
       if (usesWriteAheadLog(join(this.real, name)))
         for (const suffix of ['-wal', '-shm'])
@@ -73,7 +75,7 @@ export class View {
     return [...this.#mounted].map((name) => join(this.real, name));
   }
 
-  /** The login files that were found so far. */
+  /** The login files found so far. */
   get logins(): { readonly real: string; readonly copy: string }[] {
     return [...this.#logins.keys()].map((name) => ({
       real: this.#targets.get(name) ?? join(this.real, name),
@@ -81,7 +83,7 @@ export class View {
     }));
   }
 
-  /** Keeps both sides in step until `close`. */
+  /** Keeps both sides synchronized until `close`. */
   follow(): void {
     const timer = setInterval(() => this.#sync(false), POLL_MS).unref();
     this.#followers.push({ close: () => clearInterval(timer) });
@@ -94,12 +96,12 @@ export class View {
         if (this.#followers.length > 0) this.#sync(false);
       });
     };
-    // When the user's limit on watches is reached, the timer remains.
+    // If the user's limit on file watches is reached, polling still works.
     for (const path of [this.real, this.view])
       attempt(() => this.#followers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
   }
 
-  /** Saves what the program left, however it ended, and releases its locks. Returns what failed. */
+  /** Saves the program's changes, however it ended, and releases its locks. Returns the error messages. */
   close(): string[] {
     for (const follower of this.#followers.splice(0)) follower.close();
     const problems = this.#sync(true);
@@ -107,10 +109,10 @@ export class View {
     return problems;
   }
 
-  /** Passes changes in both directions; with `last`, also new directories and databases. Returns what failed. */
+  /** Synchronizes both directions. With `last`, it also saves new directories and databases. Returns the error messages. */
   #sync(last: boolean): string[] {
     const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
-    // A lock on a guarded file guards a private copy.
+    // Locks on preserved files are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
       list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
     );
@@ -122,7 +124,7 @@ export class View {
         if (entryAt(view)?.isDirectory() === true) {
           if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
-        // A database and its log are saved together, and never over one that another program has created meanwhile.
+        // A database is saved together with its log, and never over one that another program has created meanwhile.
         else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && versionOf(view) !== null) put(view, real);
       }),
     );
@@ -146,11 +148,11 @@ export class View {
     }
   }
 
-  /** Returns false when the file is no login, or when the user has removed it. */
+  /** Merges a login file. Returns false if the file is not a login, or the user has removed it. */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
     const held = { real: entriesOf(paths.real), view: entriesOf(paths.view) };
     if (versions.real === null || !(this.#logins.has(name) || holdsLogin(held.real) || holdsLogin(held.view))) return false;
-    // Some programs rewrite the file in place, and the rest of it is yet to come.
+    // Unparsable content means that a program is still rewriting the file in place.
     if (held.real === null || (held.view === null && versions.view !== null)) return true;
     const login = this.#logins.get(name) ?? new LoginMerge();
     this.#logins.set(name, login);
@@ -186,7 +188,7 @@ function usesWriteAheadLog(path: string): boolean {
   return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
 }
 
-/** Opens a regular file. The program may swap any name in its view for a link or a pipe at any moment. */
+/** Opens a regular file safely. The program may replace any name in its view with a link or a pipe at any moment. */
 function withFile(path: string, use: (fd: number) => unknown): void {
   const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK);
   try {
@@ -207,7 +209,7 @@ function put(from: string, to: string): string | null {
     withFile(from, (fd) => {
       const { mode, atime, mtime } = fs.fstatSync(fd);
       fs.writeFileSync(temporary, fs.readFileSync(fd), { flag: 'wx', mode: mode & 0o777 });
-      fs.lutimesSync(temporary, atime, mtime); // the later of two changes wins, whenever it was copied
+      fs.lutimesSync(temporary, atime, mtime); // keep the mtime, so the later change wins regardless of when it was copied
     });
   });
 }
@@ -227,7 +229,7 @@ export function replace(path: string, write: (temporary: string) => void): strin
   }
 }
 
-/** Calls `use` with a path that leads to this directory even if another program replaces it with a link. */
+/** Calls `use` with a path that stays bound to this directory even if another program replaces it with a link. */
 export function inDirectory(path: string, use: (pinned: string) => void): void {
   const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
   try {
@@ -237,7 +239,7 @@ export function inDirectory(path: string, use: (pinned: string) => void): void {
   }
 }
 
-/** Adds the directories and regular files below `from` to `to`. */
+/** Copies the directories and regular files below `from` into `to`. */
 function merge(from: string, to: string): void {
   attempt(() => fs.mkdirSync(to, { mode: 0o700 }));
   inDirectory(to, (directory) => {
@@ -248,7 +250,7 @@ function merge(from: string, to: string): void {
   });
 }
 
-/** Returns the error message, if there is one. */
+/** Runs an action. Returns its error message in an array, or an empty array on success. */
 export function attempt(action: () => void): string[] {
   try {
     action();
