@@ -1,7 +1,6 @@
 /**
- * The connection of one host to a NATS server: made once, made again by itself for as long as the host lives. Says when it is
- * away and when it is back; what that means for lines and for the register is theirs. The two packages that speak to a server are
- * loaded here, by the first who asks for one: nobody else needs them.
+ * One host's connection to a NATS server, which reconnects automatically and notifies listeners when it goes down or comes back.
+ * The two optional NATS packages are loaded here, on first use.
  */
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -12,16 +11,18 @@ import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node'
 import { type NatsPlace, RegisterError } from '../../core/ports/index.ts';
 
 const CONNECT_MS = 5000;
-const REQUEST_MS = 5000; // a server that elects a leader takes two or three seconds
-const PING_MS = 5000; // so that a server that hangs is away after 15 s
-const PAYLOAD_BYTES_MIN: number = 512 * 1024; // a value of the register with the most bytes for each character, sealed
+const REQUEST_MS = 5000; // a JetStream leader election takes two or three seconds
+const PING_MS = 5000; // detects a hung server after 15 s
+const PAYLOAD_BYTES_MIN: number = 512 * 1024; // fits the largest value of the coordination store, encoded and encrypted
 const RETRY_MS = 100;
-const JITTER_MS = 400; // hosts of a machine do not all come back in the same moment
+const JITTER_MS = 400; // keeps a machine's hosts from all reconnecting at the same moment
 const OPENSSL_ERROR = /^.*:SSL routines:[^:]*:([^:]+):.*$/s;
 const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
-/** Connects to core NATS, and reconnects for as long as the connection is open. `name` has no credentials. Rejects with `RegisterError`. */
+/**
+ * Connects to core NATS, and reconnects until closed. The returned `name` contains no credentials. Rejects with `RegisterError`.
+ */
 export async function connectNats(
   place: string | NatsPlace,
   startCommand = 'nats-server',
@@ -34,7 +35,7 @@ export async function connectNats(
     .connect({ ...options, pingInterval: Math.min(PING_MS, pingMs), ...keyLogin(given, transport) })
     .catch((cause: unknown) => {
       const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
-      // In TLS 1.3 a server rejects a client's certificate after the handshake, and the client then only times out.
+      // In TLS 1.3 a server rejects a client certificate after the handshake, so the client sees only a timeout.
       const fix = /certificate|tls|ssl/i.test(words)
         ? 'check its TLS settings, and the certificates on both sides'
         : options.tls !== undefined && /timeout|closed/i.test(words)
@@ -50,10 +51,10 @@ export class NatsClient {
   readonly connection: NatsConnection;
   readonly streams: JetStreamManager;
   readonly records: JetStreamClient;
-  /** For people; without what is secret. */
+  /** The server addresses for messages, without credentials. */
   readonly name: string;
   readonly copies: number;
-  /** Why the server did not let this host say or hear something; null: it did. */
+  /** The server's last permission violation for this host, or null if there was none. */
   refused: string | null = null;
   readonly #listeners = new Set<(isUp: boolean) => void>();
   #isUp = true;
@@ -72,12 +73,12 @@ export class NatsClient {
     void this.#follow();
   }
 
-  /** Rejects with the command to run if a package is missing. */
+  /** Rejects with the install command if a package is missing. */
   static async checkInstalled(): Promise<void> {
     await loadPackage(Promise.all([import('@nats-io/jetstream'), import('@nats-io/transport-node')]), PACKAGES);
   }
 
-  /** Rejects with `RegisterError` and what to do. */
+  /** Connects and checks that JetStream is available. Rejects with a `RegisterError` that names the remedy. */
   static async open(place: string | NatsPlace): Promise<NatsClient> {
     const { jetstream, jetstreamManager } = await loadPackage(import('@nats-io/jetstream'), PACKAGES);
     const { connection, name, copies } = await connectNats(place, 'nats-server -js');
@@ -101,7 +102,9 @@ export class NatsClient {
     return this.#isUp;
   }
 
-  /** Told in turn that the server is away (false) and back (true). Ends with the function that it answers. */
+  /**
+   * Calls the listener with false when the connection is lost, and true when it is back. Returns a function that unsubscribes.
+   */
   follow(onChange: (isUp: boolean) => void): () => void {
     this.#listeners.add(onChange);
     return () => void this.#listeners.delete(onChange);
@@ -167,15 +170,15 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     reconnectTimeWait: RETRY_MS,
     reconnectJitter: JITTER_MS,
     reconnectJitterTLS: JITTER_MS,
-    ignoreAuthErrorAbort: true, // somebody may be changing the password of the server
+    ignoreAuthErrorAbort: true, // keep retrying, since the server's password may be in the middle of a change
     noAsyncTraces: true,
   };
   return { options, name: servers.join(', '), copies: place.copies ?? 1 };
 }
 
 /**
- * The client checks a server that it dials by IP address against the name `localhost`, and does not say which address that was.
- * `allowsLocalhost` keeps accepting the certificates that this made necessary.
+ * When it connects by IP address, the NATS client checks the certificate against `localhost` and does not report the address. So
+ * check against all configured addresses. `allowsLocalhost` still accepts certificates issued for that quirk.
  */
 function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof checkServerIdentity {
   const hosts = urls.map(({ hostname }) => hostname.replace(/^\[(.*)\]$/, '$1'));

@@ -1,18 +1,18 @@
 /**
- * One line between two hosts over a server: bytes in order, or an end. What it carries is sealed before the server sees it, under
- * keys that only these two ends have and for this line only; a message that the server lost ends the line, and whoever uses it begins
- * another one. Who the other end is it does not know: the two hosts show each other over it.
+ * A line: an ordered, encrypted byte stream between two hosts, carried in NATS messages called pieces. Its keys are unique to the
+ * line and known only to its two ends. If the server loses a piece, the line fails and the caller opens another. The hosts
+ * authenticate each other in a handshake on top of this stream.
  *
- *   piece   0 u8 kind (0 bytes, 1 end, 2 still here) · 1 7 B number of the piece in its direction · 8 XSalsa20-Poly1305 box
+ *   piece   u8 kind (0 data, 1 end, 2 keep-alive), 7 B sequence number per direction, XSalsa20-Poly1305 box
  */
 import { Duplex } from 'node:stream';
 import type { Crypto } from '../../core/protocol/index.ts';
 
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 24;
-const PIECE_BYTES_MAX: number = 256 * 1024; // a server takes 1 MiB by default; less holds up less behind it
-const QUIET_MS = 4000; // then it says that it is still here: a server answers at once for a host that is not
-const SILENT_MS = 15_000; // three words of the other end were lost, or it hangs
+const PIECE_BYTES_MAX: number = 256 * 1024; // the server's default limit is 1 MiB; smaller pieces delay other traffic less
+const QUIET_MS = 4000; // idle time before a keep-alive, which the server bounces if the peer is gone
+const SILENT_MS = 15_000; // three keep-alives were lost, or the peer hangs
 
 const KINDS = ['bytes', 'end', 'here'] as const;
 type Kind = (typeof KINDS)[number];
@@ -29,7 +29,7 @@ export interface NatsLineOptions {
 }
 
 export class NatsLine extends Duplex {
-  /** As a socket counts them. */
+  /** Counted as on a socket. */
   bytesRead = 0;
   readonly #options: NatsLineOptions;
   #keys: LineKeys | null = null;
@@ -53,7 +53,7 @@ export class NatsLine extends Duplex {
     this.emit('connect');
   }
 
-  /** What came for this line; whoever has not its key has no say in it. */
+  /** Handles an incoming piece. Pieces that fail authentication are ignored. */
   hear(piece: Uint8Array): void {
     if (this.#keys === null || piece.length < HEAD_BYTES || this.destroyed) return;
     const plain = this.#options.crypto.unseal(this.#keys.receive, nonceOf(piece), piece.subarray(HEAD_BYTES));
@@ -68,7 +68,7 @@ export class NatsLine extends Duplex {
     else if (kind === 'end') this.push(null);
   }
 
-  /** To be called every second or so. */
+  /** Call about once a second, to send keep-alives and detect a timeout. */
   tend(now: number): void {
     if (now - this.#heardAt > SILENT_MS) this.destroy(broken('ETIMEDOUT', `no data received for ${SILENT_MS} ms`));
     else if (now - this.#saidAt > QUIET_MS) this.#say('here', new Uint8Array(0));
@@ -111,7 +111,7 @@ export function broken(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT', why: s
   return Object.assign(new Error(`the connection to a host over NATS ended: ${why}`), { code });
 }
 
-/** Once under a key, because the number is counted and the kind goes with it. */
+/** The header is the nonce. It is unique under a key because of the sequence number, and it authenticates the kind. */
 function nonceOf(piece: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(piece.subarray(0, HEAD_BYTES));

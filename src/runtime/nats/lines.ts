@@ -1,14 +1,15 @@
 /**
- * The lines of one host to the others of its realm, over one connection and three subscriptions: who knocks, what comes over the lines
- * of this process, and who is there. A line begins with a knock that only holders of the realm's secret can write or read, and has keys of its own: whoever learns
- * the secret later reads nothing of it. Owns which lines there are; what goes over them is not its business.
+ * Opens and accepts lines (encrypted byte streams, see `line.ts`) between this host and the others of its realm, over one NATS
+ * connection. It subscribes to connection requests ("knocks"), to data for this process's lines, and to presence announcements.
+ * Knocks are encrypted with the realm's secret. Each line has ephemeral keys, so learning the secret later reveals none of its
+ * traffic.
  *
- *   a ── sk.R.h.B: sealed { a, fresh key of a } ──▶ b        line keys = HKDF(X25519 of both fresh keys, secret)
- *   a ◀── sk.R.h.A.<process>.<line>: { fresh key of b } ─ b          from here on pieces of the line, see line.ts
- *   all ◀── sk.R.c: sealed { a }, when a comes, when the server is back, and every ten seconds
+ *   a ──▶ b      sk.<realm>.h.<b>                    encrypted { a, ephemeral key of a }
+ *   a ◀── b      sk.<realm>.h.<a>.<process>.<line>   encrypted { ephemeral key of b }, then the line's pieces
+ *   a ──▶ all    sk.<realm>.c                        encrypted { a }, on start, on reconnect and every ten seconds
  *
- * Each piece names where an answer would go, so that the server itself says at once that a process is gone, also when the next one
- * of the same host is there.
+ * The line keys are HKDF(X25519 of both ephemeral keys, secret). Every piece has a reply subject, so the server reports at once
+ * that a process is gone, even if a new process of the same host has started.
  */
 import { randomBytes } from 'node:crypto';
 import type { Msg, Subscription } from '@nats-io/transport-node';
@@ -18,17 +19,17 @@ import type { Crypto } from '../../core/protocol/index.ts';
 import type { NatsClient } from './client.ts';
 import { broken, type LineKeys, NatsLine } from './line.ts';
 
-const PRESENT_MS = 10_000; // how late a host is found that nobody heard come
+const PRESENT_MS = 10_000; // the longest delay in discovering a host whose first announcement was missed
 const TEND_MS = 1000;
-const ALONE_MS = 1000; // a server says at once that nobody is there; it may still think so of a machine that lost its power
+const ALONE_MS = 1000; // needed because the server may still list a machine that lost power
 const CLOSE_MS = 1000;
-const LINES_MAX = 1024; // to and from 255 hosts, and as many that are ending
+const LINES_MAX = 1024; // lines to and from 255 hosts, and as many that are closing
 const NONCE_BYTES = 24;
 const KEY_BYTES = 32;
 const HOST_BYTES = 6;
 const INFO = utf8('skein/nats-line/1');
 
-/** What a sealed word is about; part of its nonce's key, so that none is taken for another. */
+/** The kind of an encrypted control message. Each kind has its own key, so one cannot be replayed as another. */
 type Meaning = 'knock' | 'answer' | 'present';
 
 export interface NatsLinesOptions {
@@ -36,7 +37,7 @@ export interface NatsLinesOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** 32 bytes that the hosts of this realm share, and nobody else. */
+  /** A 32-byte secret shared only by the hosts of this realm. */
   readonly secret: Uint8Array;
   readonly crypto: Crypto;
 }
@@ -48,15 +49,15 @@ interface Listening {
 
 interface Entry {
   readonly line: NatsLine;
-  /** Where the other end hears; null before it has answered. */
+  /** The subject on which the other end receives, or null until it has answered. */
   to: string | null;
-  /** Of this side, until the line has its keys. */
+  /** The seed of this side's ephemeral key, used to derive the line's keys. */
   readonly fresh: Uint8Array;
 }
 
 export class NatsLines {
   readonly #options: NatsLinesOptions;
-  /** Where lines of this process end. */
+  /** The subject prefix on which this process's lines receive. */
   readonly #own: string;
   readonly #all: string;
   readonly #lines = new Map<string, Entry>();
@@ -66,7 +67,7 @@ export class NatsLines {
   readonly #unfollow: () => void;
   #on: Listening | null = null;
 
-  /** Rejects with `RegisterError` where another process is this host already, or the server does not let it talk to others. */
+  /** Rejects with `RegisterError` if another process already uses this host id, or the server denies the necessary subjects. */
   static async open(options: NatsLinesOptions): Promise<NatsLines> {
     const { host, realm, client } = options;
     const lines = new NatsLines(options);
@@ -123,7 +124,7 @@ export class NatsLines {
     this.#unfollow();
     for (const { line } of this.#lines.values()) line.destroy();
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
-    // The others hear that the lines ended, if the server is there and answers.
+    // Flush, so that the peers learn that the lines have ended, unless the server does not respond.
     const flushed = this.#options.client.connection.flush().catch(() => {});
     await Promise.race([flushed, new Promise((resolve) => void setTimeout(resolve, CLOSE_MS).unref())]);
   }
@@ -133,7 +134,7 @@ export class NatsLines {
     this.#subscriptions.push(this.#options.client.connection.subscribe(subject, { callback }));
   }
 
-  /** Calls itself, before it answers: whoever else answers has this name. One that hangs has not. */
+  /** Dials its own host id before listening. An answer means that another process uses the id. A hung process goes undetected. */
   async #isAlone(): Promise<boolean> {
     const line = this.dial(this.#options.host);
     const answered = new Promise<boolean>((resolve) => {
@@ -176,7 +177,7 @@ export class NatsLines {
     line.open(keys);
   }
 
-  /** Whoever knocks is there, so he is also called back. */
+  /** Accepts a connection request. It also proves that the caller is present, so this host connects back. */
   #answer({ data, reply = '' }: Msg): void {
     const word = this.#unseal('knock', data);
     if (word === null || this.#on === null || this.#lines.size >= LINES_MAX) return;
@@ -209,7 +210,7 @@ export class NatsLines {
     for (const { line } of this.#lines.values()) line.tend(now);
   }
 
-  /** As the side that knocked has them. */
+  /** Derives a line's keys, with `send` and `receive` as the dialling side uses them. */
   #keys(fresh: Uint8Array, theirs: Uint8Array, caller: Uint8Array, answerer: Uint8Array): LineKeys | null {
     const { crypto, secret } = this.#options;
     const shared = crypto.agree(crypto.agreementKeyPair(fresh).secretKey, theirs);

@@ -1,8 +1,8 @@
 /**
- * The register of hosts on several machines: one JetStream stream in the shape of a key-value bucket, which keeps the last value of
- * each key. A swap is one message with the revision that has to be the last one under its key; the servers decide, and their order is
- * the order of revisions. Keys and values are sealed under the realm's secret, so that a server and whoever reads it see how many there
- * are and no more. A deleted key stays as a record without a value, so that no revision is given twice and watchers hear of it.
+ * The coordination store (`Register`) for hosts on several machines: one JetStream stream, laid out as a key-value bucket that
+ * keeps the last value of each key. A compare-and-swap is a publish that requires the key's last revision, and revisions are
+ * stream sequence numbers. Keys are hashed and values encrypted with the realm's secret, so the server sees only how many there
+ * are. Deleted keys remain as tombstones, so that watchers see the deletion and no revision is reused.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,29 +21,29 @@ import { fullJitter } from '../../core/structures/retry.ts';
 import { type NatsClient, wordsOf } from './client.ts';
 import { codeOf, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 
-const KEYS_MAX = 262_144; // as on one machine: eight for each agent of a mesh of 30,000
-const PENDING_MAX = 4096; // a turn's worth of a whole mesh; beyond it a caller is told to come again
-const ROOM_KEYS = 256; // taken out at once when the register is full
-const SWAPS_MAX = 8; // others deleted the same key so often while one swap was on its way: then it is answered as an error
-const LOOK_MS = 5000; // a watch that hears nothing for so long asks whether it is still one
-const REFRESH_MS = 10_000; // a large register takes a second or two
+const KEYS_MAX = 262_144; // as on one machine: eight per agent in a mesh of 30,000
+const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
+const ROOM_KEYS = 256; // tombstones removed at once when the store is full
+const SWAPS_MAX = 8; // retries when others delete the key during a swap, before failing
+const LOOK_MS = 5000; // an idle watch renews its pull request this often
+const REFRESH_MS = 10_000; // loading a large store takes a second or two
 const RETRY_MS = 250;
 const NONCE_BYTES = 24;
-const CONTENDED_MS = 10_000; // for so long a write is repeated while other writes get in its way
+const CONTENDED_MS = 10_000; // how long a write is retried under contention
 
 export interface NatsRegisterOptions {
   readonly client: NatsClient;
   readonly realm: string;
-  /** 32 bytes that the hosts of this realm share, and nobody else. */
+  /** A 32-byte secret shared only by the hosts of this realm. */
   readonly secret: Uint8Array;
-  /** Whose secret that is: hosts of another one are told so. */
+  /** Identifies the secret, so that a host with a different one gets a clear error. */
   readonly owner: string;
   readonly crypto: Crypto;
-  /** Of the stream, where this host is the first to need it. */
+  /** The stream's key limit, used only if this host creates the stream. */
   readonly keysMax?: number;
 }
 
-/** What lies under a key; null = nothing ever did. A value of null was deleted. */
+/** The last message under a key. A null value is a tombstone. */
 interface Stored {
   readonly value: string | null;
   readonly revision: number;
@@ -60,22 +60,22 @@ export class NatsRegister implements Register {
   readonly #subject: string;
   readonly #keys: { readonly name: Uint8Array; readonly value: Uint8Array };
   readonly #watchers = new Set<Watcher>();
-  /** The newest of each key, kept while somebody watches. */
+  /** The latest change of each key, maintained once a watch has started. */
   readonly #known = new Map<string, RegisterChange>();
   readonly #waiting = new Set<{ readonly revision: number; readonly done: () => void }>();
   readonly #unfollow: () => void;
   readonly #prepared: Promise<void>;
   #messages: ConsumerMessages | null = null;
-  /** Counts the beginnings of the watch: only the last one is heard. */
+  /** The generation of the current watch. Messages from earlier generations are ignored. */
   #watch = 0;
   #seen = 0;
   #pending = 0;
   #closed = false;
   #replicas = 0;
-  /** The last write to a replicated stream: this host's own would only make each other fail. */
+  /** Serializes this host's writes to a replicated stream, since concurrent ones would make each other fail. */
   #writing: Promise<unknown> = Promise.resolve();
 
-  /** Can be used at once: what is asked of it waits for the first answer of the server. */
+  /** The store can be used immediately. Operations wait until the stream has been prepared. */
   constructor(options: NatsRegisterOptions) {
     const { realm, crypto, secret, client } = options;
     this.#options = options;
@@ -85,10 +85,10 @@ export class NatsRegister implements Register {
     this.#keys = { name: key('name'), value: key('value') };
     this.#unfollow = client.follow((isUp) => void (isUp && this.#watch > 0 && this.#begin()));
     this.#prepared = this.#prepare();
-    this.#prepared.catch(() => {}); // whoever asks hears of it
+    this.#prepared.catch(() => {}); // each operation reports the failure
   }
 
-  /** Rejects with `RegisterError`: also when the realm belongs to somebody else. */
+  /** Opens the store. Rejects with `RegisterError`, also if the realm was created with a different secret. */
   static async open(options: NatsRegisterOptions): Promise<NatsRegister> {
     const register = new NatsRegister(options);
     try {
@@ -100,7 +100,7 @@ export class NatsRegister implements Register {
     }
   }
 
-  /** How many servers kept the stream when this register was opened. */
+  /** The number of servers that replicated the stream when it was opened. */
   get replicas(): number {
     return this.#replicas;
   }
@@ -137,13 +137,13 @@ export class NatsRegister implements Register {
     };
   }
 
-  /** Resolves when watchers were told everything that is in the register now; rejects with `RegisterError` where that takes too long. */
+  /** Resolves once watchers have seen everything currently in the store. Rejects with `RegisterError` on a timeout. */
   async refresh(): Promise<void> {
     await this.#prepared;
     const { state } = await this.#options.client.streams.streams.info(this.#stream).catch((cause: unknown) => {
       throw this.#error(cause);
     });
-    // Its last message is never taken out, so a watch comes to it.
+    // The last message is never deleted, so the watch is certain to reach it.
     const revision = state.last_seq;
     if (this.#watch === 0 || state.messages === 0 || revision <= this.#seen) return;
     await new Promise<void>((resolve, reject) => {
@@ -179,10 +179,10 @@ export class NatsRegister implements Register {
       max_msgs: this.#options.keysMax ?? KEYS_MAX,
       discard: 'new' as const,
       num_replicas: client.copies,
-      allow_direct: false, // a copy that lags would answer reads
+      allow_direct: false, // direct reads could be served by a lagging replica
     };
     this.#replicas = await ensureStream(client, config);
-    // The one record that lies open: who the others belong to.
+    // The only unencrypted record, which identifies the realm's secret.
     const subject = `${this.#subject}owner`;
     await this.#publish(subject, utf8(owner), 0);
     const found = await this.#last(subject);
@@ -195,7 +195,7 @@ export class NatsRegister implements Register {
   async #swap(key: string, expected: number, value: string | null): Promise<Swapped> {
     const subject = this.#subjectOf(key);
     const sealed = this.#seal(key, value);
-    // Without a value there may be a record that says so: then its revision is the one to go by.
+    // An absent key may have a tombstone, whose revision the publish must then expect.
     let last = expected === 0 ? await this.#get(key) : null;
     for (let tries = 0; tries < SWAPS_MAX; tries++) {
       if (expected === 0 && last !== null && last.value !== null) return { ok: false, current: registeredOf(key, last) };
@@ -216,7 +216,7 @@ export class NatsRegister implements Register {
     throw new RegisterError('unavailable', `${key} was deleted ${SWAPS_MAX} times during this write: try again later`);
   }
 
-  /** Writes if the subject is at the `expected` revision, and returns the new one; otherwise null. */
+  /** Publishes if the subject is at the `expected` revision. Returns the new revision, or null on a mismatch. */
   #publish(subject: string, data: Uint8Array, expected: number): Promise<number | null> {
     const until = Date.now() + CONTENDED_MS;
     if (!this.#isReplicated) return this.#publishUntil(subject, data, expected, until);
@@ -226,8 +226,9 @@ export class NatsRegister implements Register {
   }
 
   /**
-   * Some server versions check a subject's revision only before they replicate a write, so that two racing writes both succeed. The
-   * sequence of the whole stream is checked when the write is applied, so a replicated write also requires that one to be unchanged.
+   * Some server versions check a subject's revision only before they replicate a write, so two racing writes can both succeed.
+   * The stream's overall sequence is checked when a write is applied, so a replicated write requires that to be unchanged
+   * instead.
    */
   async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
     const { records, streams, name } = this.#options.client;
@@ -253,12 +254,12 @@ export class NatsRegister implements Register {
     throw new RegisterError('unavailable', `the coordination store at ${name} is busy with other writes: try again later`);
   }
 
-  /** Takes out records of deleted keys, which watchers heard of long ago; the newest stays, because a watch waits for it. */
+  /** Removes old tombstones, which watchers saw long ago. The newest message is kept, because `refresh` waits for it. */
   async #makeRoom(): Promise<boolean> {
     const deleted = [...this.#known.values()].filter(({ value, revision }) => value === null && revision < this.#seen);
     const { streams } = this.#options.client.streams;
     const out = deleted.slice(0, ROOM_KEYS).map(async ({ key, revision }) => {
-      // Another host may have been quicker, or the key has a value again: then that record is not there any more.
+      // The message may be gone already, if another host removed it or the key was written again.
       await streams.deleteMessage(this.#stream, revision, false).catch(() => {});
       if (this.#known.get(key)?.revision === revision) this.#known.delete(key);
     });
@@ -278,7 +279,7 @@ export class NatsRegister implements Register {
     return { value: opened.value, revision: found.seq };
   }
 
-  /** From the server that leads: what it answers no later read goes behind. */
+  /** Reads from the stream's leader, so later reads never return older data. */
   #last(subject: string): Promise<StoredMsg | null> {
     return this.#options.client.streams.streams.getMessage(this.#stream, { last_by_subj: subject });
   }
@@ -300,13 +301,13 @@ export class NatsRegister implements Register {
     );
   }
 
-  /** Outside the promise, or what a caller throws would be lost. */
+  /** Calls back outside the promise chain, which would swallow the caller's exceptions. */
   #answer(call: () => void): void {
     this.#pending -= 1;
     setImmediate(call);
   }
 
-  /** Begins the watch, or begins it again behind what was seen: after a server was away nobody says what becomes of the old one. */
+  /** Starts the watch, or restarts it after the last message seen. The state of the old consumer is unknown after a reconnect. */
   #begin(): void {
     const watch = (this.#watch += 1);
     this.#messages?.stop();
@@ -344,7 +345,7 @@ export class NatsRegister implements Register {
     }
   }
 
-  /** Says nothing of the key, and is the same at every host. */
+  /** Returns the subject for a key: a keyed hash that is the same on every host and reveals nothing about the key. */
   #subjectOf(key: string): string {
     return this.#subject + hex(this.#options.crypto.mac(this.#keys.name, utf8(key)).subarray(0, 16));
   }

@@ -1,18 +1,18 @@
 /**
- * Request and reply on core NATS, for messages of any size: each is split into frames that fit the server's `max_payload`. NATS
- * delivers at most once, so a request is sent again until it is answered, and the receiver ignores repeats while it works on one.
- * One-way messages are framed in the same way, and are not repeated.
+ * Request and reply on core NATS, for messages of any size. Each message is split into frames that fit the server's
+ * `max_payload`. NATS delivers at most once, so a request is resent until it is answered, and the receiver ignores duplicates
+ * while it handles one. One-way messages are framed in the same way, but not resent.
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Msg, NatsConnection } from '@nats-io/transport-node';
 
-const HEADER_BYTES = 12; // a random number that tells repeats apart, the frame's index, and the number of frames
+const HEADER_BYTES = 12; // a random id per transmission, the frame's index and the frame count
 const FRAME_BYTES_MAX = 512 * 1024;
 const PARTIAL_BYTES_MAX = 256 * 1024 * 1024;
 const PARTIAL_MS = 30_000;
 const REPEAT_MS = [1000, 1000, 2000, 4000];
-const BYTES_PER_MS = 2000; // a large request gets this much longer before it is repeated
+const BYTES_PER_MS = 2000; // assumed throughput, which extends the resend delay of a large request
 const FLUSH_MS = 500;
 const NO_RESPONDERS = 503;
 
@@ -24,7 +24,7 @@ interface PartialMessage {
 }
 
 export class NatsRequests {
-  /** Why the server did not let this client publish or subscribe; null if it did. */
+  /** The server's last permission violation for this client, or null if there was none. */
   refused: string | null = null;
   readonly #connection: NatsConnection;
   readonly #prefix: string;
@@ -34,7 +34,7 @@ export class NatsRequests {
   readonly #partial = new Map<string, PartialMessage>();
   #downSince: number | null = null;
 
-  /** Takes over the connection. All subjects start with `prefix`. */
+  /** Takes ownership of the connection. All subjects start with `prefix`. */
   constructor(connection: NatsConnection, prefix: string) {
     this.#connection = connection;
     this.#prefix = prefix;
@@ -49,12 +49,12 @@ export class NatsRequests {
     void this.#follow();
   }
 
-  /** For how long the connection has been away; null while it is up. */
+  /** How long the connection has been down, or null while it is up. */
   get downMs(): number | null {
     return this.#downSince === null ? null : performance.now() - this.#downSince;
   }
 
-  /** Resolves once the server has the subscription. `answer` must not reject. */
+  /** Serves requests to `address`. Resolves once the server has the subscription. `answer` must not reject. */
   serve(address: string, answer: (request: Uint8Array, id: string) => Promise<Uint8Array>): Promise<void> {
     const working = new Set<string>();
     this.#listen(`${this.#prefix}.node.${address}`, ({ reply = '', data }) => {
@@ -70,7 +70,9 @@ export class NatsRequests {
     return this.#connection.flush();
   }
 
-  /** Null if nothing serves the address, or once `signal` is aborted. `id` is unique, and has no dot. */
+  /**
+   * Resolves with the reply, or with null if nothing serves the address or `signal` aborts. `id` must be unique and have no dot.
+   */
   request(address: string, id: string, request: Uint8Array, signal: AbortSignal): Promise<Uint8Array | null> {
     if (signal.aborted) return Promise.resolve(null);
     return new Promise((resolve) => {
@@ -91,7 +93,7 @@ export class NatsRequests {
     });
   }
 
-  /** Receives what is posted to `address`. */
+  /** Subscribes to the one-way messages posted to `address`. */
   receive(address: string, onMessage: (message: Uint8Array, from: string) => void): void {
     this.#listen(`${this.#prefix}.post.${address}.*`, ({ subject, data }) => {
       const message = this.#assemble(subject, data);
@@ -99,7 +101,7 @@ export class NatsRequests {
     });
   }
 
-  /** At most once, and in order. `from` has no dot. */
+  /** Sends a one-way message, at most once and in order. `from` must not contain a dot. */
   post(address: string, from: string, message: Uint8Array): void {
     this.#publish(`${this.#prefix}.post.${address}.${from}`, message);
   }
@@ -130,11 +132,11 @@ export class NatsRequests {
         this.#connection.publish(subject, frame, reply === undefined ? {} : { reply });
       }
     } catch {
-      // The connection is closing. That loses the message, as the network may.
+      // The connection is closing. The message is lost, which callers must tolerate anyway.
     }
   }
 
-  /** The whole message once its last frame has arrived. The frames of one sender arrive in order, so a gap is a loss. */
+  /** Returns the whole message once its last frame has arrived. A sender's frames arrive in order, so a gap means a loss. */
   #assemble(key: string, data: Uint8Array): Uint8Array | null {
     if (data.length < HEADER_BYTES) return null;
     const header = new DataView(data.buffer, data.byteOffset, HEADER_BYTES);

@@ -1,4 +1,4 @@
-/** Creates a JetStream stream within what the account allows, and names JetStream's error codes. */
+/** Creates a JetStream stream within the account's limits, and defines the JetStream error codes that Skein handles. */
 import type { StreamConfig } from '@nats-io/jetstream';
 import { RegisterError } from '../../core/ports/index.ts';
 import { type NatsClient, wordsOf } from './client.ts';
@@ -14,7 +14,7 @@ const NO_PEERS = 10005;
 const TOO_LARGE: ReadonlySet<number> = new Set([10023, 10047, 10122]);
 const [BYTES_FIRST, BYTES_MIN] = [256 * 2 ** 20, 2 ** 20];
 
-/** Returns the number of replicas. A stream that exists keeps its settings. */
+/** Creates the stream unless it exists, in which case it keeps its settings. Returns the number of replicas. */
 export async function ensureStream(client: NatsClient, config: Partial<StreamConfig> & { name: string }): Promise<number> {
   const { streams } = client.streams;
   try {
@@ -36,7 +36,7 @@ export async function ensureStream(client: NatsClient, config: Partial<StreamCon
   }
 }
 
-/** JetStream's error code, or 0 if the error is not JetStream's. */
+/** Returns the JetStream error code, or 0 for any other error. */
 export function codeOf(cause: unknown): number {
   const code = (cause as { code?: unknown } | null)?.code;
   return typeof code === 'number' ? code : 0;

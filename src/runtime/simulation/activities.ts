@@ -1,13 +1,13 @@
 /**
- * Activities on virtual time. A handler is a generator: each `yield` names a point between two of its effects, and a crash,
- * a cancel or a deadline may fall on any of them. Exactly one outcome comes for each start while the host lives; when it
- * dies the outcome is lost, and the activity may stop there or go on for some steps as an orphan.
+ * Simulated activities in virtual time. An activity is a generator, and each `yield` names a point between two of its effects at
+ * which a crash, a cancellation or a deadline can strike. While the host lives, each start has exactly one outcome. If the host
+ * crashes, the outcome is lost, and the activity either stops or continues for some steps as an orphan.
  */
 import { type Millis, PassingMap, type Random } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
-/** A point inside an activity: what is done so far has a name, what comes next happens `wait` ms later. */
+/** A point inside an activity. `at` names it, and the next step happens `wait` ms later. */
 export interface ActivityStep {
   readonly at: string;
   readonly wait: Millis;
@@ -15,14 +15,14 @@ export interface ActivityStep {
 
 export interface ActivityScene {
   readonly request: ActivityRequest;
-  /** Drawn for this start alone: a re-run draws anew. */
+  /** A random stream for this start only. A rerun gets a different one. */
   readonly random: Random;
 }
 
 export interface SimActivity<P = never, R = unknown> {
-  /** `finally` blocks run when the activity is ended from outside. */
+  /** `finally` blocks run if the activity is stopped from outside. */
   run(payload: P, scene: ActivityScene): Generator<ActivityStep, Outcome<R>, void>;
-  /** False for what the warden kills with its host: it never takes another step. */
+  /** Whether it can keep running after its host crashes. False for programs that the process supervisor kills with the host. */
   readonly orphan: boolean;
 }
 
@@ -30,23 +30,23 @@ export interface SimActivitiesOptions {
   readonly timeline: Timeline;
   readonly random: Random;
   readonly table: ReadonlyMap<string, SimActivity>;
-  /** Host time, in which deadlines are; default: virtual time. */
+  /** Host time, in which deadlines are given. Default: virtual time. */
   readonly now?: () => Millis;
   readonly resultDelayMax?: () => Millis;
   readonly activityFailed?: () => number;
   readonly orphanStep?: () => number;
-  /** Called at each named point of an activity whose host lives; false = the host just died there. */
+  /** Called at each named point while the host lives. Returns false if the host crashed there. */
   readonly reaches?: (request: ActivityRequest, step: string) => boolean;
 }
 
 interface Running {
   readonly request: ActivityRequest;
   readonly steps: Generator<ActivityStep, Outcome, void>;
-  /** null after the host that wants to know has died. */
+  /** Null once the host has crashed. */
   done: ((outcome: Outcome) => void) | null;
-  /** Steps until an injected failure; -1 = none. */
+  /** Steps until an injected failure, or -1 for none. */
   failIn: number;
-  /** The activity has ended and this is what it reached; the news is on its way. */
+  /** Set once the activity has ended, while its outcome is being delivered. */
   outcome: Outcome | null;
   orphan: boolean;
   cancelling: boolean;
@@ -54,7 +54,7 @@ interface Running {
   deadline: Scheduled | null;
 }
 
-const CANCEL_LATENCY_MAX: Millis = 2000; // SIGTERM, a grace period, SIGKILL
+const CANCEL_LATENCY_MAX: Millis = 2000; // models SIGTERM, a grace period and SIGKILL
 
 export class SimActivities implements Activities {
   readonly #timeline: Timeline;
@@ -66,7 +66,7 @@ export class SimActivities implements Activities {
   readonly #orphanStep: () => number;
   readonly #reaches: (request: ActivityRequest, step: string) => boolean;
   readonly #running = new PassingMap<Running, true>();
-  /** By idempotency key: every run of an activity draws anew, and nothing else changes what it draws. */
+  /** Start counts by idempotency key. They seed each run's random stream, which is thus independent of other activities. */
   readonly #starts = new Map<string, number>();
 
   constructor(options: SimActivitiesOptions) {
@@ -80,14 +80,14 @@ export class SimActivities implements Activities {
     this.#reaches = options.reaches ?? (() => true);
   }
 
-  /** Activities whose host still waits for them. */
+  /** The number of activities that their host is still waiting for. */
   get waiting(): number {
     let count = 0;
     for (const running of this.#running.keys()) if (!running.orphan) count += 1;
     return count;
   }
 
-  /** Activities of this name that run, for a living host, and that nobody asked to end. */
+  /** Counts the running activities of this name, excluding orphans and those being cancelled. */
   inHand(name: string): number {
     let count = 0;
     for (const { request, orphan, cancelling, outcome } of this.#running.keys())
@@ -125,14 +125,14 @@ export class SimActivities implements Activities {
       const { request } = running;
       if (running.orphan || request.room !== room || request.key !== key || request.fence !== fence) continue;
       running.cancelling = true;
-      // Killing takes a moment, and the activity may be faster.
+      // Killing takes time, so the activity may finish first.
       this.#timeline.after(1 + this.#random.below(CANCEL_LATENCY_MAX), () =>
         this.#end(running, { status: 'cancelled', detail: `${request.name} ${key} was cancelled` }),
       );
     }
   }
 
-  /** The host died: no outcome is delivered any more, and each activity may go on for a while. */
+  /** Simulates a host crash. No outcome is delivered any more, and activities may continue for a while as orphans. */
   crash(): void {
     for (const running of this.#running.keys()) {
       running.done = null;
@@ -143,7 +143,7 @@ export class SimActivities implements Activities {
     }
   }
 
-  /** What a starting host does first: nothing of its earlier life acts after this. */
+  /** Kills all orphans, as a host does when it restarts. */
   reap(): void {
     for (const running of this.#running.keys()) if (running.orphan) this.#kill(running);
   }
@@ -170,7 +170,7 @@ export class SimActivities implements Activities {
     this.#reaches(running.request, step.value.at);
   }
 
-  /** The first end counts; its news takes a moment, in which the host may die. */
+  /** Only the first outcome counts. It is delivered after a delay, during which the host may crash. */
   #end(running: Running, outcome: Outcome): void {
     if (running.outcome !== null || !this.#running.has(running)) return;
     running.outcome = outcome;

@@ -1,6 +1,6 @@
 /**
- * The fence around a simulated run: real clocks, real randomness and real timers throw while it lasts, so that code which
- * reads them fails at the line that does it instead of making one seed mean two things. Everything is put back afterwards.
+ * Guards the determinism of a simulated run. While it lasts, real clocks, randomness and timers throw, so that code which uses
+ * them fails at the offending line instead of making a seed irreproducible. They are restored afterwards.
  */
 type Target = Record<string, unknown>;
 
@@ -18,7 +18,7 @@ function targets(): readonly (readonly [Target, readonly string[]])[] {
   return found.filter(([target]) => target !== undefined) as (readonly [Target, readonly string[]])[];
 }
 
-/** Calls `run` with every ambient source replaced by a stub that throws; `run` must be synchronous. */
+/** Calls `run` with every source of nondeterminism replaced by a stub that throws. `run` must be synchronous. */
 export function withoutAmbient<T>(run: () => T): T {
   const saved: [Target, string, PropertyDescriptor | undefined][] = [];
   try {

@@ -1,7 +1,7 @@
 /**
- * The bus between simulated hosts and their callers: at least once, in order per sender, receiver and priority, each message
- * delayed by the seed and sometimes carried twice. A group's members are those of the instant of sending; each copy travels by
- * itself. What nobody is attached for waits until it expires.
+ * A simulated bus between hosts and their callers. Delivery is at least once, and in order per sender, receiver and priority.
+ * Each message gets a seeded delay and is sometimes duplicated. A group message goes to the members at the time of sending, and
+ * each copy travels independently. A message without a receiver waits until it expires.
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../core/ports/index.ts';
@@ -20,11 +20,11 @@ export interface SimBusOptions extends Partial<Omit<ExchangeOptions, 'onReady'>>
   readonly random: Random;
   readonly messageDelayMax?: () => Millis;
   readonly duplicate?: () => number;
-  /** The time by which senders stamp their messages. */
+  /** The clock that senders use to timestamp their messages. */
   readonly now?: () => Millis;
 }
 
-const ORDERS_MAX = 64 * 1024; // beyond it, those of lanes that nothing is under way in are forgotten
+const ORDERS_MAX = 64 * 1024; // beyond this size, idle entries of `#lastAt` are dropped
 
 export class SimBus implements Bus, Membership {
   readonly #timeline: Timeline;
@@ -34,7 +34,7 @@ export class SimBus implements Bus, Membership {
   readonly #now: () => Millis;
   readonly #exchange: Exchange;
   readonly #inFlight = new Map<string, number>();
-  /** When the last message of a sender, receiver and priority arrives: the next one comes no earlier. */
+  /** The arrival time of the latest message per sender, receiver and priority. The next one arrives no earlier. */
   readonly #lastAt = new Map<string, Millis>();
   #arriving = false;
   #turn: Scheduled | null = null;
@@ -97,7 +97,7 @@ export class SimBus implements Bus, Membership {
       const left = this.#inFlight.get(address)! - 1;
       if (left === 0) this.#inFlight.delete(address);
       else this.#inFlight.set(address, left);
-      this.#arriving = true; // it is offered in this event, not in one of its own
+      this.#arriving = true; // deliver in this event instead of scheduling another
       this.#exchange.arrive(address, envelope);
       this.#arriving = false;
       this.#deliver();

@@ -1,29 +1,29 @@
 /**
- * A host's clock on virtual time. The oscillator is the machine's and outlives its processes: off by a constant, fast or slow by
- * some parts per million, sometimes set by somebody. What a process reads never runs backwards: a clock that was set back is
- * steered there at 500 ppm; one that was set forward jumps. It may wake late, never early.
+ * A host's simulated clock in virtual time. The `Oscillator` models the machine's clock, which outlives its processes: it has a
+ * constant offset, drifts by some parts per million, and is sometimes set. Readings never go backwards. A clock set back is
+ * slewed at 500 ppm, and a clock set forward jumps. Timers may fire late, but never early.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Clock } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
-/** Host time at virtual time 0: an ordinary date, so that nothing takes small numbers for granted. */
+/** Host time at virtual time 0. It is a realistic date, so that no code can rely on small timestamps. */
 export const EPOCH: Millis = 1_800_000_000_000;
 
-const STEERED_PPM = 500; // as far as a time daemon slews; a second takes 33 minutes
+const STEERED_PPM = 500; // the maximum slew rate of a time daemon; one second takes 33 minutes
 
 export class Oscillator {
   readonly #timeline: Timeline;
   readonly #ppm: number;
-  /** Host time was `#host` at virtual time `#since`, and since then gains `#rate` millionths. */
+  /** Host time was `#host` at virtual time `#since`, and has drifted by `#rate` parts per million since. */
   #host: Millis;
   #since: Millis = 0;
   #rate: number;
-  /** Virtual time at which what was set back has been steered away. */
+  /** The virtual time at which slewing ends, or 0 if the clock is not slewing. */
   #steeredUntil: Millis = 0;
   readonly #onStep = new Set<() => void>();
 
-  /** `offset` = host time minus virtual time at 0, beyond the epoch. */
+  /** `offset` is the clock's initial error in milliseconds, and `ppm` its drift. */
   constructor(timeline: Timeline, offset: Millis = 0, ppm = 0) {
     this.#timeline = timeline;
     this.#ppm = ppm;
@@ -41,14 +41,14 @@ export class Oscillator {
     return Math.floor(this.#at(now));
   }
 
-  /** Virtual time at which this clock shows `host`, were it not touched again; never too early. */
+  /** Returns the virtual time at which this clock will show `host` at its current rate, rounded up. */
   reaches(host: Millis): Millis {
     const ahead = host - this.now();
     if (ahead <= 0) return this.#timeline.now;
     return this.#timeline.now + Math.ceil((ahead * 1_000_000) / (1_000_000 + this.#rate));
   }
 
-  /** Somebody sets it: by `delta` ms. */
+  /** Simulates setting the clock by `delta` ms. */
   step(delta: Millis): void {
     this.now();
     this.#rebase(this.#timeline.now);
@@ -84,9 +84,9 @@ export class Oscillator {
 export interface SimClockOptions {
   readonly timeline: Timeline;
   readonly random: Random;
-  /** The machine's; default: a true one. */
+  /** The machine's clock. Default: one without drift. */
   readonly oscillator?: Oscillator;
-  /** Of a true one: host time minus virtual time, beyond the epoch. */
+  /** The initial error of the default oscillator, in milliseconds. */
   readonly offset?: Millis;
   readonly wakeDelayMax?: () => Millis;
 }
@@ -102,7 +102,7 @@ export class SimClock implements Clock {
   };
   readonly #ring = (): void => {
     const at = this.#wanted!;
-    // The clock was slowed meanwhile: not yet.
+    // The clock was slowed in the meantime, so the timer is not due yet.
     if (this.#oscillator.now() < at) return this.wakeAt(at);
     this.#armed = null;
     this.#wanted = null;

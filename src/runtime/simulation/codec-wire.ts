@@ -1,8 +1,8 @@
 /**
- * The real codec on the simulated network. Frames between hosts travel in a session: made by a handshake, under a MAC, each accepted
- * once, gone with the process that held it. What callers say or hear is signed. Dear beside frozen envelopes, so that few seeds run
- * it: it shows that both are the same. The primitives are handed in, and so decide whether signatures and keys are real as well.
- * A handshake takes no time here: who sees a connection break has a new one at once.
+ * Runs the real wire codec on the simulated network. Frames between hosts travel in a session, which comes from a handshake,
+ * authenticates with a MAC, rejects replays and ends with its process. Frames to or from other callers are signed. This is much
+ * slower than passing frozen envelopes, so only a few seeds use it, to show that both behave alike. The `crypto` argument decides
+ * whether keys and signatures are real too. Handshakes take no virtual time.
  */
 import { assert, hex, type Millis, type Random, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -24,21 +24,21 @@ import {
 } from '../../core/protocol/index.ts';
 import type { Wire } from './network.ts';
 
-const NOT_A_HOST = '000000000000'; // callers have addresses that are no hosts'
-const NOW: Millis = 0; // sessions of a run shorter than an hour do not grow old
+const NOT_A_HOST = '000000000000'; // the host id in frames from callers that are not hosts
+const NOW: Millis = 0; // sessions do not expire in a run shorter than an hour
 
 interface Peer {
   readonly key: SeedSigner;
-  /** Null for who is no host. */
+  /** The host id, or null for a caller that is not a host. */
   readonly host: string | null;
-  /** Frames that it signed. */
+  /** The number of frames that it has signed. */
   signed: number;
-  /** By whom it speaks to, and by session id for what it hears. */
+  /** Outgoing sessions by peer address. `hears` has the incoming ones by session id. */
   readonly speaks: Map<string, Session>;
   readonly hears: Map<string, Session>;
 }
 
-/** `contracts` = everything that is said; a message of another contract cannot be sealed. */
+/** `contracts` must include the contract of every message sent, or that message cannot be encoded. */
 export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire {
   const table = new WireTable(contracts);
   const contractsHash = crypto.hash(utf8(contracts.map(({ hash }) => hash).join()));
@@ -56,7 +56,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     keys.set(hex(key.id), key);
     return peer;
   };
-  /** Both ends know each other's key from their configuration. */
+  /** Both ends are configured with each other's public key. */
   const selfOf = (address: string, other: string): HandshakeSelf => {
     const authorities = [address, other].map((name) => ({ name, publicKey: peerOf(name).key.publicKey }));
     const ring = new KeyRing(authorities, crypto);

@@ -1,8 +1,8 @@
 /**
- * Primitives that cost next to nothing and protect nothing: for simulated fleets, where millions of frames are sealed and
- * nobody computes against them. Same shapes, same lengths, same answers as the real ones for everybody who keeps to the
- * interface: another key, another byte or another length gives another tag. Whoever knows a public key can forge its
- * signatures, so this must never leave the simulation. One seed in a hundred runs the real primitives instead.
+ * Fast, insecure stand-ins for the cryptographic primitives, for simulations that authenticate millions of frames and have no
+ * attacker. They have the same interface, lengths and observable behaviour as the real ones: a different key, byte or length
+ * gives a different tag. Anyone with a public key can forge its signatures, so never use them outside the simulation. One seed in
+ * a hundred runs the real primitives instead.
  */
 import { assert } from '../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
@@ -25,7 +25,7 @@ export const simCrypto: Crypto = {
     if (publicKey.length !== 32 || publicKey.every((byte) => byte === 0)) return null;
     const own = pair(4, secretKey).publicKey;
     const shared = new Uint8Array(32);
-    for (let i = 0; i < 32; i++) shared[i] = own[i]! + publicKey[i]!; // the same sum on both sides
+    for (let i = 0; i < 32; i++) shared[i] = own[i]! + publicKey[i]!; // addition commutes, so both sides get the same value
     return digest(5, EMPTY, shared);
   },
   derive(secret, salt, info, length) {
@@ -51,7 +51,7 @@ export const simCrypto: Crypto = {
   },
 };
 
-/** Nobody who searches the bytes finds the text. */
+/** XORs the text with a key stream, so that a search of the bytes does not find the plaintext. */
 function masked(key: Uint8Array, nonce: Uint8Array, text: Uint8Array): Uint8Array {
   const mask = digest(11, key, nonce);
   return text.map((byte, i) => byte ^ mask[i & 31]! ^ (i >> 5));
@@ -72,8 +72,8 @@ function signature(publicKey: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * 32 bytes of two 32-bit lanes. Every step is a bijection of the lane, so inputs of one length that differ in one byte never
- * meet; others meet once in 2^64.
+ * A 32-byte hash expanded from two 32-bit lanes. Every step is a bijection on its lane, so inputs of equal length that differ in
+ * one byte never collide. Other inputs collide with probability 2^-64.
  */
 function digest(purpose: number, key: Uint8Array, bytes: Uint8Array): Uint8Array {
   let a = 0x9e3779b9 ^ purpose;
@@ -96,7 +96,7 @@ function digest(purpose: number, key: Uint8Array, bytes: Uint8Array): Uint8Array
   return out;
 }
 
-/** The finaliser of MurmurHash3: every bit of the input moves every bit of the output. */
+/** The MurmurHash3 finalizer, in which every input bit affects every output bit. */
 function spread(word: number): number {
   let x = word ^ (word >>> 16);
   x = Math.imul(x, 0x85ebca6b);

@@ -1,40 +1,40 @@
 /**
- * What may go wrong in a run, and how often. The rates themselves are drawn from the seed: a fixed mild rate finds some
- * bugs an order of magnitude more slowly than one that is sometimes zero and sometimes brutal.
- * Nothing here exceeds what the ports promise: an acknowledged commit is never lost, one outcome comes for each start.
+ * The faults that a simulation injects, and their rates. The rates are themselves drawn from the seed, because a fixed mild rate
+ * finds some bugs ten times more slowly than one that varies from zero to extreme. No fault breaks the guarantees of the ports:
+ * an acknowledged commit is never lost, and each activity start has one outcome.
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 
-/** All shares are 0..1. */
+/** All probabilities are between 0 and 1. */
 export interface Faults {
-  /** Chance that a host dies at a step it reaches. */
+  /** Probability that a host crashes at each step it reaches. */
   readonly crash: number;
-  /** Bound on the deaths of one host, so that a storm also makes progress. */
+  /** The maximum number of crashes per host, so that even a high crash rate allows progress. */
   readonly crashesMax: number;
-  /** Chance that a commit fails while the host lives on. */
+  /** Probability that a commit fails without crashing the host. */
   readonly commitFailed: number;
-  /** Chance that an activity ends as `failed, retryable`, before, amid or after its effects. */
+  /** Probability that an activity fails as retryable, before, during or after its effects. */
   readonly activityFailed: number;
-  /** Chance that an activity in flight when its host dies still takes each of its next steps. */
+  /** Probability that an activity orphaned by a crash takes each further step. */
   readonly orphanStep: number;
-  /** Orphans may still act after the next life of the host has begun. */
+  /** Whether orphans may keep running after the host has restarted. */
   readonly orphansOutliveRestart: boolean;
-  /** Chance that the bus carries a message twice. */
+  /** Probability that the bus delivers a message twice. */
   readonly duplicate: number;
-  /** Chances of a message between hosts: to be lost, to be overtaken, to be changed on the way. */
+  /** Probabilities that a message between hosts is lost, reordered or corrupted. */
   readonly drop: number;
   readonly reorder: number;
   readonly damage: number;
-  /** Chance that a crash leaves a commit half written behind the last whole one. */
+  /** Probability that a crash leaves a partly written commit after the last complete one. */
   readonly torn: number;
-  /** Chance that a crash leaves one changed bit in what was durable. */
+  /** Probability that a crash flips one bit of durable data. */
   readonly flip: number;
   readonly commitDelayMax: Millis;
   readonly messageDelayMax: Millis;
   readonly resultDelayMax: Millis;
   readonly restartDelayMax: Millis;
   readonly wakeDelayMax: Millis;
-  /** How long the host's loop takes to come round to a turn. */
+  /** The longest delay before the host's event loop runs a turn. */
   readonly turnDelayMax: Millis;
 }
 
@@ -72,7 +72,7 @@ export function drawFaults(random: Random): Faults {
     orphanStep: upTo(0, 0.5, 0.9),
     orphansOutliveRestart: random.chance(0.3),
     duplicate: share(),
-    // One host's callers speak to it over a bus that keeps its promise, and nobody restores its disk.
+    // The single-host simulation has a reliable bus, and no way to restore a damaged disk.
     drop: 0,
     reorder: 0,
     damage: 0,

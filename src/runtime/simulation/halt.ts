@@ -1,7 +1,7 @@
 /**
- * The halt record of a simulated fleet and the leases that its holder grants: durable after a while, heard by each host after
- * another, and not at all by a host that is cut off. Leases are renewed twice a second; they are computed when asked for, so
- * that a fleet at rest costs no events.
+ * The halt record of a simulated fleet, and the permission leases without which a host starts no effect. An order becomes durable
+ * after one delay and reaches each host after another, unless that host is partitioned. Leases renew twice a second, but are
+ * computed on demand, so an idle fleet generates no events.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Halt, HaltRecord, PermissionLease } from '../../core/ports/index.ts';
@@ -12,7 +12,7 @@ const RENEWAL_MS: Millis = 500;
 export interface SimHaltOptions {
   readonly timeline: { readonly now: Millis; after(delay: Millis, run: () => void): unknown };
   readonly random: Random;
-  /** How long a record takes to be durable, and again to be heard. */
+  /** The longest time for a record to become durable, and again for it to reach a host. */
   readonly delayMax?: () => Millis;
 }
 
@@ -30,12 +30,12 @@ export class SimHaltRegister {
     this.#options = options;
   }
 
-  /** In the order in which they became durable. */
+  /** The records in the order in which they became durable. */
   get records(): readonly HaltRecord[] {
     return this.#durable.map(({ record }) => record);
   }
 
-  /** What one host holds. `monotonic` is its own clock. */
+  /** Creates the halt port of one host. `monotonic` is that host's clock. */
   port(monotonic: () => MonotonicMillis): SimHalt {
     const halt = new SimHalt(this, this.#options, monotonic);
     this.#heard.push((record) => this.#later(() => halt.hear(record)));
@@ -73,7 +73,7 @@ export class SimHalt implements Halt {
     this.#monotonic = monotonic;
   }
 
-  /** From now on it hears nothing: no record, no renewal. */
+  /** Partitions the host, so that it receives no records and no lease renewals until `heal`. */
   cut(): void {
     this.#cutAt ??= this.#timeline.now;
   }

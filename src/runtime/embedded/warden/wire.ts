@@ -1,19 +1,19 @@
 /**
- * What host and warden say to each other over one socket: frames of `length u32 | kind u8 | body`.
- * Kind 0 is JSON; the others carry output as `execution u32 | bytes`, so that bytes are never encoded as text.
- * Both ends are the same build, started one from the other: no versions here.
+ * The protocol between a host and its process supervisor, over one socket. A frame is `length u32 | kind u8 | body`. Kind 0 is a
+ * JSON message, whose `verb` field is its type. The other kinds carry program output as `execution u32 | bytes`, either streamed
+ * (`live`, `liveErrors`) or as the final result. The protocol is unversioned, because both ends are always the same build.
  */
 import type { Account, ExecOptions, ExecResult, Sandbox } from '../exec.ts';
 
 export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3, liveErrors: 4 } as const;
 
-/** A start request holds the environment and stdin; nothing of ours comes near this. */
+/** A start request includes the environment and stdin, but stays far below this. */
 export const FRAME_BYTES_MAX: number = 32 * 1024 * 1024;
 
-/** Output of one execution on its way to a host that has not said it took it. Two reads of a socket, so that neither end waits. */
+/** The flow control window: unacknowledged streamed output per execution. It is two socket reads, so that neither end waits. */
 export const CREDIT_BYTES: number = 128 * 1024;
 
-/** Kept output travels in pieces that a busy loop takes in well under a millisecond each. */
+/** Output is sent in pieces that the host's event loop handles in well under a millisecond each. */
 const PIECE_BYTES = 64 * 1024;
 
 export interface StartRequest {
@@ -45,7 +45,7 @@ export type ToWarden =
   | { readonly verb: 'halt'; readonly request: number }
   | { readonly verb: 'close' };
 
-/** An execution's end without its output, which came before it in frames of its own. */
+/** An execution's result without its output, which is sent beforehand in separate frames. */
 export type Ending = Omit<ExecResult, 'stdout' | 'stderr'>;
 
 export type ToHost =
@@ -55,22 +55,22 @@ export type ToHost =
   | { readonly verb: 'halted'; readonly killed: number; readonly why: string }
   | { readonly verb: 'answer'; readonly request: number; readonly value: unknown };
 
-/** What a warden found alive of the one before it, and killed. */
+/** The counts of leftover processes that a supervisor found and killed on starting. */
 export interface Cleaned {
   readonly groups: number;
-  /** Processes that had left their group and were found by their marker. */
+  /** Processes that had left their process group and were found by their mark. */
   readonly escaped: number;
 }
 
 export interface ProcessStatus {
   readonly pid: number;
-  /** With the pid, the identity of a process: it differs when a pid is used again. */
+  /** The start time, which distinguishes processes when a pid is reused. */
   readonly start: string;
   readonly execution: string;
   readonly label: string;
   readonly command: string;
   readonly runningMs: number;
-  /** Resident memory of the process and everything under it. */
+  /** Resident memory of the process and all its descendants. */
   readonly rssBytes: number;
 }
 
@@ -89,7 +89,7 @@ export function jsonFrame(message: ToWarden | ToHost): Buffer {
   return Buffer.concat([head, body]);
 }
 
-/** One head and the bytes themselves, uncopied, for each piece. */
+/** Yields a header and then the bytes, without copying, for each piece. */
 export function* bytesFrames(kind: number, id: number, bytes: Buffer): Generator<Buffer> {
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
     const piece = bytes.subarray(at, at + PIECE_BYTES);
@@ -107,7 +107,7 @@ export interface FrameSink {
   bytes(kind: number, id: number, bytes: Buffer): void;
 }
 
-/** Cuts a stream into frames. Throws on a length no sender of ours writes. */
+/** Splits a stream into frames. Throws on an invalid frame length. */
 export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
   let parts: Buffer[] = [];
   let held = 0;
