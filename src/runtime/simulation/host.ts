@@ -1,11 +1,14 @@
 /**
- * A host as a process that can die: the real `Host` on simulated ports, with a step counted at every border that a crash can
- * fall on. A death makes all ports of that life inert at once, loses what was not durable, orphans or kills its activities,
- * and after a while the next life opens the same store. Callers keep a message until it is acknowledged, as senders must.
+ * A simulated host process that can crash: the real `Host` on simulated ports, with a numbered step at every boundary where a
+ * crash can strike. A crash disables all ports of that process lifetime (a "life"), loses whatever was not durable, and orphans
+ * or kills its activities. After a delay, a new life opens the same store. Callers resend each message until it is acknowledged.
  *
- *   message · turn · wake · outcome   an input arrives          handled   its batch is made, nothing is issued
- *   issued                            commit on its way         durable   on disk, the host does not know
- *   start · <activity> <point>        effects leave             open · opened   recovery itself
+ *   message, turn, wake, outcome   an input arrives
+ *   handled                        its commit is built, but not yet issued
+ *   issued                         the commit is in flight
+ *   durable                        the commit is on disk, but the host does not know yet
+ *   start, <activity> <point>      effects are performed
+ *   open, opened                   recovery
  */
 import type { Millis, Random } from '../../core/kernel/index.ts';
 import {
@@ -39,33 +42,33 @@ export interface SimHostOptions {
   readonly table: ReadonlyMap<string, SimActivity>;
   readonly permit?: Permit;
   readonly gate?: Gate;
-  /** Its port of a halt record; leases count on virtual time. */
+  /** The host's halt port. Its leases are measured in virtual time. */
   readonly halt?: Halt;
   readonly survives?: Survives;
   /** Default: a new, empty one. */
   readonly disk?: SimDisk;
-  /** As the host takes it; default 24,576: the table is made anew at every start, and a simulated day is short. */
+  /** Passed to the host. The default is a small 24,576, because the table is reallocated at every start. */
   readonly idempotencyKeysMax?: number;
-  /** Of a clock that is the machine's alone; default: a true one, off by `clockOffset`. */
+  /** The machine's clock. Default: one without drift, offset by `clockOffset`. */
   readonly oscillator?: Oscillator;
   readonly clockOffset?: Millis;
-  /** Its port of a network of hosts. Then whoever sends to it keeps the message and sends it again, and nobody here does. */
+  /** The host's port on a simulated network. If set, senders do their own resending, instead of this class. */
   readonly bus?: Bus;
-  /** What it writes stays out of the run's hash: a tenth faster, for who compares no runs. */
+  /** Leaves the host's writes out of the run's hash, which is about 10% faster if runs are not compared. */
   readonly unhashed?: true;
-  /** Restarts by itself after a crash; default true. */
+  /** Whether the host restarts after a crash. Default: true. */
   readonly restarts?: boolean;
   onCommitted?(writes: readonly RecordWrite[], loaded: boolean): void;
-  /** A caller was told that its message is in safe hands, by an acknowledgement or as a duplicate. */
+  /** Called when a caller learns that its message is durable, from an acknowledgement or a duplicate rejection. */
   onAcknowledged?(envelope: Envelope): void;
-  /** A caller's message was refused for good. */
+  /** Called when a caller's message is permanently rejected. */
   onRefused?(envelope: Envelope, refusal: Refusal): void;
   onCrash?(): void;
-  /** Puts something between the host and its ports: how a test plants a bug in the host. */
+  /** Wraps the host's ports, so that a test can observe them or inject a bug. */
   tamper?(ports: SimPorts): SimPorts;
 }
 
-/** Everything through which a host meets the world, and its rooms: where a test may put a planted bug. */
+/** The ports through which a host reaches the outside world. */
 export interface SimPorts {
   readonly store: Store;
   readonly clock: Clock;
@@ -81,7 +84,7 @@ interface Life {
 }
 
 const KEYS_MAX = 24_576;
-const OFFER_AGAIN: Millis = 5000; // a caller that hears nothing asks again after this
+const OFFER_AGAIN: Millis = 5000; // a caller resends an unacknowledged message after this delay
 
 export class SimHost {
   readonly store: SimStore;
@@ -93,13 +96,13 @@ export class SimHost {
   readonly #random: Random;
   readonly #address: string;
   readonly #number: number;
-  /** What callers sent and was not yet acknowledged, in order. */
+  /** Messages from callers that have not been acknowledged, in order. */
   readonly #unacknowledged = new Map<string, Envelope>();
   #life: Life | null = null;
   #lives = 0;
-  /** Why the halt record could not be read last. */
+  /** The error from the last read of the halt record, if any. */
   #haltUnread: Error | null = null;
-  /** What it said last, when, and the digest of that: one heartbeat goes to many. */
+  /** Caches the digest of the last payload sent, because one heartbeat goes to many hosts. */
   #said: { readonly data: unknown; readonly at: Millis; readonly digest: number } = { data: null, at: -1, digest: 0 };
 
   constructor(options: SimHostOptions) {
@@ -148,12 +151,12 @@ export class SimHost {
     return this.#life !== null;
   }
 
-  /** Nothing is on its way: no unheard message, no commit, no activity. */
+  /** True if no message is unacknowledged and no commit or activity is pending. */
   get idle(): boolean {
     return this.#unacknowledged.size === 0 && this.store.pending === 0 && this.activities.waiting === 0;
   }
 
-  /** Begins a life: opens the store and goes on from its records. */
+  /** Starts a new life, which opens the store and recovers from its records. */
   start(): void {
     if (this.#life !== null) return;
     if (!this.#simulation.faults.orphansOutliveRestart) this.activities.reap();
@@ -194,16 +197,16 @@ export class SimHost {
     });
   }
 
-  /** A disk that was damaged is restored by somebody; anything else that keeps a host from opening is a finding. */
+  /** Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected error is a violation. */
   #refusedToOpen(error: Error): void {
-    if (error === this.#haltUnread) return this.crash(); // tried again until it can be reached
+    if (error === this.#haltUnread) return this.crash(); // restart until the halt record is reachable
     if (!(error instanceof StoreError && error.code === 'corrupt'))
       return this.#simulation.violation('host-failed', `open: ${error.message}`);
     this.crash();
     this.store.restore();
   }
 
-  /** The process dies here and now. */
+  /** Crashes the process immediately. */
   crash(kind: CrashKind = 'process-kill'): void {
     if (this.#life === null) return;
     this.#simulation.record('crash', '', -1, -1, this.#number);
@@ -217,7 +220,7 @@ export class SimHost {
     this.#simulation.timeline.after(delay, () => this.start());
   }
 
-  /** Sends as a caller does: again and again, under one idempotency key, until the host says that it is durable. */
+  /** Sends a message as a caller would: repeatedly, with one idempotency key, until the host reports it as durable. */
   send(envelope: Envelope): void {
     this.#unacknowledged.set(envelope.id, envelope);
     this.#offer(envelope);
@@ -241,12 +244,12 @@ export class SimHost {
   }
 
   #deliver(host: Host, envelope: Envelope): void {
-    // Another host hears by a message of ours, as on a real bus.
+    // Another host is acknowledged by a message, as on a real bus.
     const toHost = this.#networked && envelope.source.startsWith('host:');
     const delivered = host.deliver(envelope, toHost ? null : this.#acknowledged(envelope));
     if (delivered.ok) return;
     const { refusal } = delivered;
-    if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') return; // offered again later
+    if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') return; // resent later
     if (refusal.reason === 'duplicate') return this.#heard(envelope);
     if (this.#unacknowledged.delete(envelope.id) || this.#networked) this.#options.onRefused?.(envelope, refusal);
   }
@@ -273,7 +276,7 @@ export class SimHost {
     return this.#options.bus !== undefined;
   }
 
-  /** Whether `life` is the present one and goes on living beyond this step. */
+  /** Passes a crash point. Returns true if `life` is the current one and survives it. */
   #reaches(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
     if (life === null || life !== this.#life) return false;
     if (!this.#simulation.dies(step, subject, sequence, this.#number, digest)) return true;
@@ -281,7 +284,7 @@ export class SimHost {
     return false;
   }
 
-  /** An event of the world enters the host. What the host throws there is a finding, and the end of this life. */
+  /** Delivers an external event to the host. An exception is recorded as a violation, and crashes the host. */
   #enter(life: Life | null, step: string, run: () => void): void {
     if (this.#reaches(life, step)) this.#guard(run);
   }
@@ -318,7 +321,7 @@ export class SimHost {
     this.crash();
   }
 
-  /** The ports of one life: after its death calls go nowhere and nothing comes back. */
+  /** Creates the ports of one life. After its crash, calls do nothing and no callback fires. */
   #ports(current: () => Life | null): SimPorts {
     const { timeline, random } = this.#simulation;
     const reaches = (step: string, subject?: string, sequence?: number, digest?: number): boolean =>
@@ -381,7 +384,7 @@ export class SimHost {
   }
 }
 
-/** Of everything that a commit puts on disk. */
+/** Returns a digest of everything that a commit writes. */
 function written({ writes, entries }: Commit): number {
   let digest = writes.length;
   for (const { key, value } of writes) digest = digestOf(value ?? '', digestOf(key, digest));

@@ -1,4 +1,7 @@
-/** The simulated runtime: virtual time, seeded faults, hosts that die between any two steps, one hash per seed. */
+/**
+ * The simulated runtime: virtual time, seeded faults, and hosts that can crash between any two steps. A seed always reproduces
+ * the same run.
+ */
 export {
   type ActivityScene,
   type ActivityStep,

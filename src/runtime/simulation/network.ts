@@ -1,40 +1,40 @@
 /**
- * The network between simulated hosts: it loses, repeats, delays and overtakes as the seed says; links are cut (both ways or one
- * way) and clogged one by one. Without those faults it keeps order per sender, receiver and priority. What arrives where nobody
- * listens is lost, as on a closed port: whoever wants it delivered sends it again.
+ * The network between simulated hosts. It drops, duplicates, delays and reorders messages according to the seed, and individual
+ * links can be cut (in one or both directions) or clogged (stalled). Without faults, it keeps order per sender, receiver and
+ * priority. A message to an address without a listener is lost, as on a closed port, so senders must retry.
  *
- * What leaves one end for another in one turn, of one priority, travels as one frame and shares its fate. A link is a connection:
- * when its receiver dies, what is on the way is lost.
+ * Messages with the same sender, receiver and priority in one turn travel as one frame. A link acts as a connection: frames in
+ * flight are lost if the receiver crashes.
  *
- *   send ─▶ frame ─▶ sealed (frozen, tagged; or the real codec) ─▶ link: cut? lost? late? twice? damaged? ─▶ opened or refused ─▶ receive
+ *   send ─▶ frame ─▶ encode (`Wire`) ─▶ link faults ─▶ decode or reject ─▶ receive
  */
 import { assert, type Millis, type Priority, type Random } from '../../core/kernel/index.ts';
 import type { Bus, Receive } from '../../core/ports/index.ts';
 import { addressOf, type Envelope, FRAME_MESSAGES_FLUSH } from '../../core/protocol/index.ts';
 import type { Timeline } from './timeline.ts';
 
-/** What may happen to one message; shares are 0..1. */
+/** The faults that may hit a frame. Probabilities are between 0 and 1. */
 export interface NetworkFaults {
   readonly drop: number;
   readonly duplicate: number;
-  /** Chance to be late by up to `messageDelayMax` and overtaken meanwhile. */
+  /** Probability of an extra delay of up to `messageDelayMax`, during which later frames may overtake it. */
   readonly reorder: number;
-  /** Chance that a bit changes on the way. */
+  /** Probability that a bit is flipped in transit. */
   readonly damage: number;
   readonly messageDelayMax: Millis;
 }
 
-/** How a frame of messages looks on the way. `open` answers null for what was changed or does not belong here. */
+/** The encoding of frames in transit. `open` returns null for a frame that was corrupted or fails authentication. */
 export interface Wire {
   seal(envelopes: readonly Envelope[], from: string, to: string): Sealed;
   open(sealed: Sealed, at: string): readonly Envelope[] | null;
-  /** The process there died, and with it all that it held in memory. */
+  /** Discards the in-memory state, such as sessions, of a process that crashed. */
   forget(address: string): void;
-  /** A bit of it changes. */
+  /** Flips one bit of a frame. */
   damage(sealed: Sealed, random: Random): Sealed;
 }
 
-/** Opaque outside its `Wire`. */
+/** An encoded frame, opaque outside its `Wire`. */
 export interface Sealed {
   readonly tag: number;
   readonly content: readonly Envelope[] | Uint8Array;
@@ -45,29 +45,29 @@ export interface SimNetworkOptions {
   readonly random: Random;
   readonly faults: () => NetworkFaults;
   readonly wire?: Wire;
-  /** Told of everything that was sent and did not arrive. */
+  /** Called for everything that was sent but did not arrive. */
   readonly onLost?: (why: Lost, from: number, to: number) => void;
 }
 
 export type Lost = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 'overflow';
 
-const ENDPOINTS_MAX = 128; // a fleet of hosts and its callers; links are a table of its square
-const WAITING_MAX = 4096; // messages that a receiver has refused for now
-const PRESSURE = 1024; // as the port says
+const ENDPOINTS_MAX = 128; // hosts plus callers; the link tables have its square as their size
+const WAITING_MAX = 4096; // messages queued for a receiver that is full
+const PRESSURE = 1024; // the backpressure threshold of the `Bus` port
 const PRIORITIES = 4;
 
 interface Endpoint {
   readonly index: number;
   readonly address: string;
   receive: Receive | null;
-  /** One queue per priority; what was refused stays at its head. */
+  /** One queue per priority. A declined message stays at its head. */
   readonly waiting: [Envelope[], Envelope[], Envelope[], Envelope[]];
   inFlight: number;
-  /** Grows with every death. */
+  /** Incremented on every crash. */
   life: number;
-  /** Frames of this turn by receiver and priority. */
+  /** The frames being filled in this turn, by receiver and priority. */
   readonly filling: (Frame | null)[];
-  /** It refused a message: nothing is offered until it says that there is room. */
+  /** The receiver declined a message, and gets no more until it calls `resume`. */
   full: boolean;
 }
 
@@ -81,7 +81,7 @@ interface Frame {
 
 interface Carried {
   readonly to: Endpoint;
-  /** Of the receiver, when it left. */
+  /** The receiver's `life` when the frame was sent. */
   readonly life: number;
   readonly messages: number;
   readonly from: number;
@@ -92,17 +92,17 @@ interface Carried {
 export class SimNetwork {
   readonly #timeline: Timeline;
   readonly #random: Random;
-  /** Of its own: how a message is damaged must not change what else happens. */
+  /** A separate random stream, so that the way a frame is corrupted does not affect other decisions. */
   readonly #damage: Random;
   readonly #faults: () => NetworkFaults;
   readonly #wire: Wire;
   readonly #onLost: (why: Lost, from: number, to: number) => void;
   readonly #endpoints: Endpoint[] = [];
   readonly #byAddress = new Map<string, Endpoint>();
-  /** By link: how many cuts lie on it, and until when it is clogged. */
+  /** Per link: the number of active cuts, and the time until which it is clogged. */
   readonly #cuts = new Uint8Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
   readonly #clogged = new Float64Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
-  /** By link and priority: when the last message arrives; the next one comes no earlier. */
+  /** The arrival time of the latest frame per link and priority. The next one arrives no earlier. */
   readonly #lastAt: Float64Array[] = [];
   #healings = 0;
   readonly #arrive = (carried: Carried): void => this.#arrived(carried);
@@ -117,7 +117,7 @@ export class SimNetwork {
     this.#onLost = options.onLost ?? (() => {});
   }
 
-  /** The bus as one endpoint sees it; the same address is the same endpoint. */
+  /** Returns the bus as seen from one address. */
   port(address: string): Bus {
     const from = this.#endpoint(address);
     return {
@@ -136,21 +136,21 @@ export class SimNetwork {
         endpoint.life += 1;
         endpoint.filling.fill(null);
         this.#wire.forget(at);
-        // A process that died takes what waited in its socket with it.
+        // A crashed process loses whatever was queued in its socket.
         for (const lane of endpoint.waiting) lane.length = 0;
       },
       resume: (at) => this.#resume(at),
     };
   }
 
-  /** A signal beside the messages, such as an acknowledgement: under the same faults, in the order of priority 0. */
+  /** Carries an out-of-band signal, such as an acknowledgement. It can be dropped or delayed like a message, in its own order. */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
     const [sender, receiver] = [this.#endpoint(from), this.#endpoint(to)];
     const at = this.#passes(sender.index, receiver.index, 0, 0, this.#faults());
     if (at >= 0) this.#timeline.post(at, run, argument);
   }
 
-  /** Cuts the link one way; as often as it is cut it has to be mended. */
+  /** Cuts a link in one direction. Cuts nest, so each needs its own `mend`. */
   cut(from: string, to: string): void {
     this.#cuts[this.#link(from, to)]! += 1;
   }
@@ -161,18 +161,18 @@ export class SimNetwork {
     this.#cuts[link]! -= 1;
   }
 
-  /** Holds back what is sent one way until then. */
+  /** Stalls a link in one direction until the given time. */
   clog(from: string, to: string, until: Millis): void {
     const link = this.#link(from, to);
     this.#clogged[link] = Math.max(this.#clogged[link]!, until);
   }
 
-  /** How often it was healed: who has a cut to mend finds it mended. */
+  /** The number of calls to `heal`. A caller that made a cut uses it to tell whether the cut is already gone. */
   get healings(): number {
     return this.#healings;
   }
 
-  /** No cut, nothing clogged. */
+  /** Removes all cuts and clogs. */
   heal(): void {
     this.#healings += 1;
     this.#cuts.fill(0);
@@ -197,7 +197,7 @@ export class SimNetwork {
 
   #left(frame: Frame): void {
     const { from, line } = frame;
-    if (from.filling[line] !== frame) return; // it was full before, or its sender is dead
+    if (from.filling[line] !== frame) return; // it was sent early because it was full, or its sender crashed
     from.filling[line] = null;
     this.#carryFrame(frame);
     const { duplicate } = this.#faults();
@@ -216,7 +216,7 @@ export class SimNetwork {
     this.#timeline.post(at, this.#arrive, { to, life: to.life, messages, from: from.index, priority, sealed });
   }
 
-  /** When it arrives, or -1. */
+  /** Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. */
   #passes(from: number, to: number, priority: Priority, lane: 0 | 1, faults: NetworkFaults): Millis {
     const link = from * ENDPOINTS_MAX + to;
     if (this.#cuts[link]! > 0) {
@@ -299,7 +299,7 @@ function waitingAt({ waiting }: Endpoint): number {
   return waiting[0].length + waiting[1].length + waiting[2].length + waiting[3].length;
 }
 
-/** The envelopes themselves, frozen, under a tag that stands for a MAC: no bytes are made. */
+/** The default encoding, which serializes nothing. It passes the envelopes frozen, with a tag that imitates a MAC. */
 export const FROZEN: Wire = {
   seal(envelopes) {
     for (const envelope of envelopes) {

@@ -1,9 +1,12 @@
 /**
- * One simulated run: virtual time, one stream of randomness per purpose, faults while the storm lasts, and a hash over
- * everything that happened, so that the same seed is the same run. Synchronous from end to end; the world outside is fenced
- * off. It knows no host and no room: a scenario puts them in.
+ * One simulated run. It provides virtual time, a random stream per purpose, fault rates, and a hash of every event, which shows
+ * that a seed reproduces the same run. It is entirely synchronous, with real clocks and randomness disabled. A `Scenario`
+ * supplies the hosts and actors. A run has these phases:
  *
- *   storm (faults as the seed drew them) ──▶ quiet (none: everything pending must come to its end) ──▶ afterglow ──▶ checks
+ *   storm       faults are injected at the rates drawn from the seed
+ *   quiet       faults stop, and all pending work must finish
+ *   afterglow   time keeps running, to catch late effects
+ *   checks      the scenario verifies the end state
  */
 import { type Millis, type Random, seededRandom } from '../../core/kernel/index.ts';
 import { withoutAmbient } from './ambient.ts';
@@ -12,21 +15,21 @@ import { Timeline } from './timeline.ts';
 
 export interface SimulationOptions {
   readonly seed: string;
-  /** Replaces what the seed would draw. */
+  /** Overrides the fault rates drawn from the seed. */
   readonly faults?: Partial<Faults>;
-  /** Kills the host at exactly this step (from 1) and nowhere else. */
+  /** Crashes the host at exactly this step (counted from 1) and nowhere else. */
   readonly crashAtStep?: number;
-  /** Kills the host at every step for which this says so, and nowhere else. */
+  /** Crashes the host at every step that this selects, and nowhere else. */
   readonly crashWhen?: (step: string) => boolean;
-  /** Length of the storm. */
+  /** Length of the fault injection phase. */
   readonly storm?: Millis;
-  /** Time in which everything must settle once the faults are off. */
+  /** Time within which everything must settle after the faults stop. */
   readonly quiet?: Millis;
-  /** Time after it settled in which late effects may show up. */
+  /** Time to keep running after everything has settled, to catch late effects. */
   readonly afterglow?: Millis;
-  /** Beyond this many events it is a loop; default: 400,000. */
+  /** A run with more events is reported as an infinite loop. Default: 400,000. */
   readonly eventsMax?: number;
-  /** Keeps the events as text; costs memory. */
+  /** Keeps the events as text, which costs memory. */
   readonly trace?: boolean;
 }
 
@@ -38,12 +41,12 @@ export interface Violation {
 
 export interface SimulationResult {
   readonly seed: string;
-  /** Everything the seed decided, for the person who reads a failure. */
+  /** Everything drawn from the seed, for diagnosing a failure. */
   readonly options: { readonly faults: Faults; readonly crashAtStep: number | null; readonly details: readonly string[] };
-  /** 16 hexadecimal digits over all events. */
+  /** A hash of all events, as 16 hexadecimal digits. */
   readonly hash: string;
   readonly events: number;
-  /** Steps reached at which a host could have died. */
+  /** The number of points at which a host could have crashed. */
   readonly steps: number;
   readonly crashes: number;
   readonly endedAt: Millis;
@@ -51,20 +54,20 @@ export interface SimulationResult {
   readonly trace: readonly string[];
 }
 
-/** What a run needs to know of what it runs. */
+/** The system under test. */
 export interface Scenario {
-  /** Brings back what the storm left dead. */
+  /** Called when the faults stop, to restart or reconnect whatever they left broken. */
   calm(): void;
-  /** Everything has come to its end. */
+  /** Whether all work has finished. */
   settled(): boolean;
-  /** The last checks; they report through `simulation.violation`. */
+  /** Runs the final checks, which report through `simulation.violation`. */
   end(): void;
 }
 
-const EVENTS_MAX = 400_000; // a run of the largest scenario takes a tenth of it; beyond this it is a loop
+const EVENTS_MAX = 400_000; // ten times what the largest scenario needs
 const VIOLATIONS_MAX = 20;
-const DIGESTS_MAX = 1000; // texts whose digest is kept: most events repeat one of the first few hundred
-const AFTERGLOW: Millis = 120_000; // late effects of what was cancelled or killed show up within this
+const DIGESTS_MAX = 1000; // cached digests; most events repeat one of the first few hundred texts
+const AFTERGLOW: Millis = 120_000; // late effects of cancelled or killed activities appear within this time
 
 export class Simulation {
   readonly seed: string;
@@ -104,7 +107,7 @@ export class Simulation {
     return this.timeline.now;
   }
 
-  /** What may go wrong at this moment. */
+  /** The fault rates currently in effect. */
   get faults(): Faults {
     return this.#calm ? NO_FAULTS : this.#storm;
   }
@@ -133,14 +136,14 @@ export class Simulation {
     this.#calm = true;
   }
 
-  /** Answers the number under which a new host records what happens to it. */
+  /** Registers a host, and returns the number that identifies it in events. */
   join(): number {
     return this.#hosts++;
   }
 
   /**
-   * Writes down that something happened: `event`, to whom, up to two numbers (none below zero), on which host, and a digest of what it
-   * wrote or said.
+   * Adds an event to the run's hash and trace: its name, its subject, up to two numbers (negative means absent), the host, and a
+   * digest of the data written or sent.
    */
   record(event: string, subject = '', first = -1, second = -1, host = -1, digest = 0): void {
     this.#events += 1;
@@ -155,12 +158,12 @@ export class Simulation {
       this.#high = high(this.#high, digest);
     }
     if (!this.#keepTrace) return;
-    // Of a single host everything is, and people read its stories: the digests are for comparing two traces.
+    // Keep single-host traces readable: the host number and digest are needed only to compare multi-host traces.
     const of = this.#hosts < 2 || host < 0 ? '' : ` on host ${host}${digest === 0 ? '' : ` #${hexOf(digest)}`}`;
     this.trace.push(`${this.timeline.now} ${textOf(event, subject, first, second)}${of}`);
   }
 
-  /** A process reached a step. Answers whether it dies there; a step counts only while a process lives to reach it. */
+  /** Records that a live process reached a step, and returns whether it crashes there. */
   dies(step: string, subject = '', first = -1, host = -1, digest = 0): boolean {
     this.#steps += 1;
     this.record(step, subject, first, -1, host, digest);
@@ -181,7 +184,7 @@ export class Simulation {
   }
 }
 
-/** Of the characters, so that it does not depend on which text came first; computed once for each, and the last one comes again. */
+/** Caches the digests of texts. A digest depends only on the characters, and not on the order in which texts appear. */
 class Digests {
   readonly #known = new Map<string, number>();
   #text = '';
@@ -203,19 +206,21 @@ function hexOf(word: number): string {
   return (word >>> 0).toString(16).padStart(8, '0');
 }
 
-/** 32 bits of a text, two characters at a time: all that hosts write goes through it. `before`: of the texts before it. */
+/**
+ * Returns a 32-bit hash of a text. It takes two characters per step, since all host writes pass through it. `before` chains it.
+ */
 export function digestOf(text: string, before = 0x811c9dc5): number {
   const { length } = text;
   let digest = before ^ length;
   for (let i = 0; i < length; i += 2) {
-    const second = i + 1 < length ? text.charCodeAt(i + 1) : 0; // asked for what is not there, an engine gives up its fast way
+    const second = i + 1 < length ? text.charCodeAt(i + 1) : 0; // reading past the end would deoptimize the loop
     const mixed = Math.imul(digest ^ text.charCodeAt(i) ^ (second << 16), 0x01000193);
     digest = (mixed << 13) | (mixed >>> 19);
   }
   return digest;
 }
 
-/** One of two lanes in the manner of MurmurHash3: enough to tell two runs apart, cheap enough for every event. */
+/** One of two MurmurHash3-style lanes: strong enough to tell runs apart, and cheap enough for every event. */
 function low(lane: number, word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
   const next = lane ^ Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);
@@ -228,7 +233,7 @@ function high(lane: number, word: number): number {
   return (Math.imul((next << 17) | (next >>> 15), 9) + 0x561ccd1b) | 0;
 }
 
-/** Runs a scenario to its end. Throws only for a defect of the scenario itself; what it finds is in `violations`. */
+/** Runs a scenario to its end. Throws only for a bug in the scenario itself. Findings are returned in `violations`. */
 export function simulate(options: SimulationOptions, prepare: (simulation: Simulation) => Scenario): SimulationResult {
   return withoutAmbient(() => {
     const simulation = new Simulation(options);

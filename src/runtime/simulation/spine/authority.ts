@@ -1,6 +1,6 @@
 /**
- * Who may say no: the policy that every host's gate asks, and the halt record with each host's lease. It remembers what was said
- * and since when that is durable, and judges by that whatever risky thing begins.
+ * The policy gate and the halt record of the simulated reference fleet. The policy denies risky work during one time window. This
+ * class remembers each halt order and when it became durable, and reports any effect that starts despite a denial or a halt.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
@@ -12,21 +12,21 @@ import type { Report } from './watch.ts';
 const POLICY = 'spine';
 const ALL = 'global';
 
-/** What the policy looks at: of an activity's payload, or of a message. */
+/** The input to the policy: part of an activity's payload or of a message. */
 export interface Deed {
   readonly risky: boolean;
 }
 
 export class Authority {
   readonly gate: Gate;
-  /** What each host holds, beyond its lives. */
+  /** Each host's halt port, which survives its restarts. */
   readonly halts: readonly SimHalt[];
   readonly #simulation: Simulation;
   readonly #denied: FleetOptions['denied'];
   readonly #names: readonly string[];
   readonly #report: Report;
   readonly #register: SimHaltRegister;
-  /** By scope: the newest word of it that is durable, and since when. */
+  /** The newest durable order for each scope, and when it became durable. */
   readonly #durable = new Map<string, { readonly record: HaltRecord; readonly since: Millis }>();
   #epoch = 0;
 
@@ -50,14 +50,14 @@ export class Authority {
     this.halts = names.map(() => this.#register.port(() => simulation.now));
   }
 
-  /** Somebody halts a host, or with -1 all of them, and lets them go on after a while. */
+  /** Halts a host, or all hosts if `host` is -1, and resumes after `lasts`. */
   halt(host: number, lasts: Millis): void {
     const scope = host < 0 ? ALL : `host/${this.#names[host]!}`;
     const ends = this.#say(scope, 'HALTED');
     this.#simulation.timeline.after(lasts, () => void this.#say(scope, 'RUNNING', ends));
   }
 
-  /** Something risky begins on a host. `told`: what it was told of halts, by scope. */
+  /** Checks an effect that is starting on a host. The last argument has the halt orders that the host has received, by scope. */
   began(host: number, what: string, deed: Deed, told: ReadonlyMap<string, HaltRecord>): void {
     if (this.#denies(deed)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;
@@ -70,7 +70,7 @@ export class Authority {
     }
   }
 
-  /** The epoch of what was said; `ends`: of the halt that is over. */
+  /** Appends an order and returns its epoch. `ends` is the epoch of the halt that it lifts. */
   #say(scope: string, state: HaltRecord['state'], ends?: number): number {
     this.#epoch += 1;
     const { now } = this.#simulation;

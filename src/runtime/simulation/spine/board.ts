@@ -1,7 +1,7 @@
 /**
- * The board: cells that every host holds and anybody may set anywhere; the newest version wins, and who wrote knowing another write
- * is newer than it, whatever the clocks say. Boards tell each other what they hold until all hold the same.
- * Durable: `cell`.
+ * The board actor of the simulated reference fleet: a last-writer-wins map of cells, replicated on every host and writable on
+ * any. Versions are logical, so a write made after seeing another one wins regardless of clocks. Boards gossip their cells until
+ * they converge. Durable table: `cell`.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -58,7 +58,7 @@ export class Board implements Room {
     out.put('cell', cell.key, cell as unknown as Json);
   }
 
-  /** All of it to one other host, each in turn: what was lost comes round again. */
+  /** Sends all cells to one other host, round robin, so that anything lost is sent again later. */
   #tell(now: Millis, out: Effects): void {
     const { hosts, me } = this.#shape;
     this.#peer = (this.#peer + 1) % hosts.length;

@@ -1,7 +1,7 @@
 /**
- * Those who use the fleet from outside: they submit tasks and counts until they are acknowledged, operate on registers one by one
- * and never twice, and write the cells of the board one after another. They remember what they were told, which is what the fleet
- * is judged by at the end.
+ * The clients of the simulated reference fleet. They submit tasks and counter increments, resending until acknowledged. They
+ * operate on registers one request at a time, without retries. They write each cell of the replicated board sequentially. The
+ * replies are recorded, and the fleet's final state is checked against them.
  */
 import { host as hostContracts } from '../../../core/contracts/index.ts';
 import { type Id, type IdSource, idSource, type Millis, PassingMap, type Random } from '../../../core/kernel/index.ts';
@@ -31,11 +31,11 @@ export const CALLERS = 4;
 export const REGISTERS = 3;
 export const CELLS = 3;
 const ASK_AGAIN: Millis = 1500;
-const ANSWER_WITHIN: Millis = 2500; // then nobody knows whether it happened
+const ANSWER_WITHIN: Millis = 2500; // after this timeout, the operation's result counts as unknown
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
-  /** Of the newest write that its writer had been told of. */
+  /** The index of the newest acknowledged write when this one was made. */
   readonly seen: number;
   answered: boolean;
 }
@@ -56,7 +56,7 @@ export class Callers {
   readonly #ids: IdSource = idSource('ca11e4000001', 1);
   readonly #buses: readonly Bus[];
   readonly #network: SimNetwork;
-  /** Sent and not acknowledged, by id. */
+  /** Messages sent but not acknowledged, by id. */
   readonly #asking = new PassingMap<string, Envelope>();
   readonly #waiting = new PassingMap<string, (data: unknown) => void>();
   readonly #history: Operation<Operate, Answer>[] = [];
@@ -64,7 +64,7 @@ export class Callers {
   readonly submitted: Set<string> = new Set();
   readonly acknowledged: Set<string> = new Set();
   readonly added: Map<string, number> = new Map();
-  /** Chains of operations that are not at their end. */
+  /** The number of scheduled or unfinished operations. */
   #busy = 0;
 
   constructor(simulation: Simulation, options: FleetOptions, network: SimNetwork, hosts: readonly string[], report: Report) {
@@ -88,24 +88,24 @@ export class Callers {
     this.#plan();
   }
 
-  /** Everything was said, and whoever had to hear it has. */
+  /** True once every request has been sent and has been answered or has timed out. */
   get done(): boolean {
     return this.#busy === 0 && this.#asking.size === 0;
   }
 
-  /** The host that handled it says that it is durable, or that it had been before. */
+  /** Called when a host reports a message as durable or as a duplicate. */
   onAcknowledged(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
     this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#heard(id), envelope.id);
   }
 
-  /** It said for good that it will not. */
+  /** Called when a host permanently rejects a message. */
   onRefused(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
     this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#asking.delete(id), envelope.id);
   }
 
-  /** What a host gave up on is handed in again. */
+  /** Asks a host to retry one of its dead letters. */
   retryLetter(host: number, key: string): void {
     this.#ask(0, hostContracts.RetryDead, { key }, this.#hosts[host]!, `${key}/retry/${this.#ids.next()}`);
   }
@@ -114,7 +114,7 @@ export class Callers {
     this.#ask(0, Retry, { task }, this.#hosts[hostOfTask(task, this.#hosts.length)]!, `${task}/retry/${this.#ids.next()}`);
   }
 
-  /** What they were told, against what there is. */
+  /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */
   end(cells: ReadonlyMap<string, number>): void {
     for (const { key, writes } of this.#writers) this.#judgeCell(key, writes, cells.get(key) ?? 0);
     const verdict = checkLinearizability(REGISTER, this.#history, LINEARIZABILITY_STEPS_MAX);
@@ -123,7 +123,9 @@ export class Callers {
     this.#report('linearizable', what);
   }
 
-  /** The last write that its writer was told of, a later one, or one it was never told of: that may take effect at any time. */
+  /**
+   * A cell must contain the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any time.
+   */
   #judgeCell(key: string, writes: readonly Write[], found: number): void {
     const last = writes.findLastIndex(({ answered }) => answered) + 1;
     if (last === 0 || found >= last) return;
@@ -166,7 +168,7 @@ export class Callers {
     this.#ask(caller, Add, { key }, this.#hosts[0]!, `${key}/${this.added.get(key)}`);
   }
 
-  /** Again and again under one key, until it is acknowledged. */
+  /** Sends a message repeatedly, with one idempotency key, until it is acknowledged. */
   #ask<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): void {
     const envelope = this.#envelope(caller, contract, data, audience, idempotencyKey);
     this.#asking.set(envelope.id, envelope);
@@ -196,7 +198,7 @@ export class Callers {
     return true;
   }
 
-  /** Waits for an answer, and not for ever. */
+  /** Waits for a reply, with a timeout. */
   #await(key: string, told: (data: unknown) => void, gaveUp: () => void): void {
     this.#waiting.set(key, told);
     this.#simulation.timeline.after(ANSWER_WITHIN, () => {
@@ -231,12 +233,12 @@ export class Callers {
     });
   }
 
-  /** One write after another, each knowing the last one that was answered. */
+  /** Performs the remaining writes one after another, each carrying the version of the last acknowledged one. */
   #write(writer: Writer, left: number): void {
     if (left === 0) return;
     const random = this.#random.stream(`${writer.key} ${left}`);
     this.#busy += 1;
-    // Every other one at once: the next host's clock may well be behind.
+    // Every second write follows almost at once, so that it may reach a host whose clock is behind.
     const pause = left % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
     this.#simulation.timeline.after(pause, () => {
       const write: Write = { seen: writer.seen, answered: false };
@@ -297,7 +299,7 @@ function cellName({ key, value }: Cell): string {
   return `${key}/${value}`;
 }
 
-/** Tasks are spread over the desks of all hosts. */
+/** Returns the host that owns a task. Tasks are spread over all hosts. */
 export function hostOfTask(task: string, hosts: number): number {
   return Number(task.slice(task.indexOf('-') + 1)) % hosts;
 }

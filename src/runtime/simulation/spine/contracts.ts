@@ -1,30 +1,34 @@
-/** What the hosts of the small fleet and its callers say to each other. Only simulated: nothing of it is on a real wire. */
+/**
+ * The message contracts of the simulated reference fleet. A dispatcher (`desk`) leases tasks to each host's worker pool (`crew`),
+ * and clients use counters, registers and a replicated board of cells. These contracts exist only in the simulation, and their
+ * types start with `spine.`.
+ */
 import { host } from '../../../core/contracts/index.ts';
 import { type Contract, type ContractTerms, defineContract, Type } from '../../../core/protocol/index.ts';
 
 const Text = Type.String({ maxLength: 64 });
 const Count = Type.Integer({ minimum: 0 });
-/** Whoever says it says it again until it is heard; a repetition does no harm. */
+/** For messages that are not persisted, because they are safe to lose or to repeat. */
 const EPHEMERAL: Partial<ContractTerms> = { durability: 'ephemeral', journal: 'none' };
 
 export interface Task {
   readonly task: string;
-  /** Of the resource that it changes. */
+  /** The id of the resource that the task changes. */
   readonly cell: number;
-  /** The policy may refuse it. */
+  /** Whether the policy may deny the task. */
   readonly risky: boolean;
 }
 const task = { task: Text, cell: Count, risky: Type.Boolean() };
-/** A caller wants something done. */
+/** A client submits a task. */
 export const Submit: Contract<Task> = defineContract('spine.intent.submit.v1', Type.Object(task));
 
 export interface Grant extends Task {
   readonly fence: number;
   readonly until: number;
-  /** Number of the host whose desk gave it. */
+  /** The number of the host whose dispatcher granted the lease. */
   readonly desk: number;
 }
-/** A desk leases a task to a crew until then. */
+/** A dispatcher leases a task to a worker pool until the time `until`, under the fencing token `fence`. */
 export const Granted: Contract<Grant> = defineContract(
   'spine.intent.grant.v1',
   Type.Object({ ...task, fence: Count, until: Count, desk: Count }),
@@ -47,19 +51,19 @@ export interface Hear {
   readonly task: string;
   readonly fence: number;
 }
-/** The desk has the end of it on disk: the crew may forget the lease. */
+/** The dispatcher has durably recorded the result, so the worker pool may forget the lease. */
 export const Heard: Contract<Hear> = defineContract('spine.event.heard.v1', Type.Object({ task: Text, fence: Count }), EPHEMERAL);
 
 export interface Payment {
   readonly task: string;
   readonly risky: boolean;
 }
-/** Settles a finished task. The policy may refuse it, where it is sent and where it arrives. */
+/** Pays for a finished task. The policy may deny it on both the sending and the receiving host. */
 export const Pay: Contract<Payment> = defineContract('spine.intent.pay.v1', Type.Object({ task: Text, risky: Type.Boolean() }), {
   risk: 'gated',
 });
 
-/** An operator takes a task out of the dead letters. */
+/** An operator retries a task that became a dead letter. */
 export const Retry: Contract<{ readonly task: string }> = defineContract('spine.intent.retry.v1', Type.Object({ task: Text }));
 
 export interface Beat {
@@ -74,7 +78,7 @@ export const Heartbeat: Contract<Beat> = defineContract(
   { ...EPHEMERAL, ttlMax: 10_000 },
 );
 
-/** Counts one. Nothing but its idempotency key keeps it from counting twice. */
+/** Increments a counter. Only its idempotency key keeps a repeat from counting twice. */
 export const Add: Contract<{ readonly key: string }> = defineContract('spine.intent.add.v1', Type.Object({ key: Text }));
 
 export interface Operate {
@@ -83,7 +87,7 @@ export interface Operate {
   readonly does: 'read' | 'write' | 'cas';
   readonly value: number;
   readonly expected: number;
-  /** Address that waits for the answer. */
+  /** The address to reply to. */
   readonly caller: string;
 }
 const does = Type.Union([Type.Literal('read'), Type.Literal('write'), Type.Literal('cas')]);
@@ -93,7 +97,7 @@ export const Read: Contract<Operate> = defineContract('spine.intent.read.v1', op
 
 export interface Answer {
   readonly op: string;
-  /** Whether a compare-and-set found what it expected. */
+  /** Whether a compare-and-set found the expected value. */
   readonly ok: boolean;
   readonly value: number;
 }
@@ -103,7 +107,7 @@ export const Answered: Contract<Answer> = defineContract(
   EPHEMERAL,
 );
 
-/** A value of the board and its version: the round counts, the host decides between equals. */
+/** A cell of the board. Its version is `round`, with the writing host `by` as the tie-breaker. */
 export interface Cell {
   readonly key: string;
   readonly round: number;
@@ -114,10 +118,10 @@ export interface CellWrite extends Cell {
   readonly caller: string;
 }
 const cell = { key: Text, round: Count, by: Count, value: Count };
-/** Sets a cell; `round` and `by` are the version that the caller has seen. */
+/** Sets a cell. `round` and `by` are the version that the caller last saw. */
 export const SetCell: Contract<CellWrite> = defineContract('spine.intent.set.v1', Type.Object({ ...cell, caller: Text }));
 export const CellSet: Contract<Cell> = defineContract('spine.event.cell-set.v1', Type.Object(cell), EPHEMERAL);
-/** What a board holds, told to another one. */
+/** Gossips a board's cells to another host. */
 export const Cells: Contract<{ readonly cells: readonly Cell[] }> = defineContract(
   'spine.state.cells.v1',
   Type.Object({ cells: Type.Array(Type.Object(cell), { maxItems: 64 }) }),
@@ -129,12 +133,12 @@ export interface Progress {
   readonly number: number;
 }
 const progress = Type.Object({ from: Count, number: Count });
-/** The next entry of a host's stream. */
+/** The next entry of a host's ordered stream. */
 export const Step: Contract<Progress> = defineContract('spine.event.step.v1', progress, { ...EPHEMERAL, orderingKey: 'from' });
-/** How far the other end has it on disk. */
+/** Acknowledges how much of the stream the receiver has stored. */
 export const Stepped: Contract<Progress> = defineContract('spine.event.stepped.v1', progress, EPHEMERAL);
 
-/** Everything that is said in the small fleet. */
+/** All contracts that the reference fleet uses. */
 export const FLEET_CONTRACTS: readonly Contract[] = [
   Submit,
   Granted,

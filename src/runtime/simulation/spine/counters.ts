@@ -1,7 +1,9 @@
 /**
- * The counters: a tally that nothing but the idempotency key keeps from counting twice, registers that callers read, write and
- * compare-and-set, and a stream of numbered entries to the next host, which takes them in order, each once.
- * Payments are counted by task. Durable: `tally`, `register`, `sent`, `taken`, `paid`. Soft: how much of the stream is on its way.
+ * The counters actor of the simulated reference fleet, which exercises several guarantees: counters (tallies) that rely on
+ * idempotency keys to count once, registers that clients read, write and compare-and-set, a count of payments per task, and a
+ * stream of numbered entries that the next host must process once each and in order.
+ *
+ * Durable tables: `tally`, `register`, `paid`, `sent` and `taken`. The stream's acknowledged position is kept only in memory.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -11,12 +13,12 @@ import type { FleetShape } from './desk.ts';
 
 const STREAM = 'stream';
 const STREAM_EVERY: Millis = 1500;
-const WINDOW = 8; // entries on their way: more than the ones of a second, so that a lost one shows
+const WINDOW = 8; // unacknowledged entries; several in flight let a loss cause reordering
 
 export interface CountersView {
   readonly tallies: ReadonlyMap<string, number>;
   readonly sent: number;
-  /** By the number of the host it comes from. */
+  /** The number of stream entries processed, by sending host. */
   readonly taken: ReadonlyMap<number, number>;
   /** How often each task was paid here. */
   readonly paid: ReadonlyMap<string, number>;
@@ -35,7 +37,7 @@ export class Counters implements Room {
   #sent = 0;
   #heard = 0;
 
-  /** `entriesMax` = length of the stream. */
+  /** `entriesMax` is the length of the stream. */
   constructor(shape: FleetShape, entriesMax: number) {
     this.#shape = shape;
     this.#entriesMax = entriesMax;
@@ -94,7 +96,7 @@ export class Counters implements Room {
     out.send({ contract: Answered, data: { op, ok, value: present }, audience: caller, subject: register, ttl: 5000 });
   }
 
-  /** One more entry, and everything that the other end has not confirmed. */
+  /** Adds one entry to the stream, and resends all that the receiver has not acknowledged. */
   #stream(now: Millis, out: Effects): void {
     const { hosts, me } = this.#shape;
     if (this.#sent < this.#entriesMax && this.#sent - this.#heard < WINDOW) {

@@ -1,7 +1,9 @@
 /**
- * The crew: the agents of one host, each a row. It does what desks lease to it, under the lease's fencing token and never beyond its
- * end, says how it went until the desk has heard it, and sends one heartbeat for all its agents.
- * Durable: `lease`. Soft: the rows, which the leases fill again.
+ * The worker pool actor (`crew`) of the simulated reference fleet. It represents one host's agents as rows of an array. It runs
+ * the tasks that dispatchers lease to it, under each lease's fencing token and deadline, and resends each result until it is
+ * acknowledged. It sends one heartbeat for all its agents.
+ *
+ * Durable table: `lease`. The agents' rows are rebuilt from it after a restart.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -10,12 +12,12 @@ import { type Finish, Finished, Granted, type Grant, type Hear, Heard, Heartbeat
 import type { FleetShape } from './desk.ts';
 
 export interface LeaseRecord extends Grant {
-  /** Row of the agent that does it. */
+  /** The row of the agent that runs the task. */
   readonly agent: number;
   readonly stage: 'doing' | Finish['status'];
 }
 
-/** What the agent does; the world outside answers which fence it was done under. */
+/** The input of the agent's activity. Its result reports the fencing token under which it ran. */
 export interface ApplyPayload {
   readonly task: string;
   readonly cell: number;
@@ -35,7 +37,7 @@ export class Crew implements Room {
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [Granted, Heard];
   readonly #shape: FleetShape;
-  /** By row: how often the agent has beaten, and 1 while it has a task. */
+  /** Per agent: the number of heartbeats, and 1 while it has a task. */
   readonly #beats: Uint32Array;
   readonly #busy: Uint8Array;
   readonly #leases = new Map<string, LeaseRecord>();
@@ -75,7 +77,7 @@ export class Crew implements Room {
     }
   }
 
-  /** Heartbeats of all agents so far. */
+  /** Returns the total number of heartbeats of all agents. */
   query(): number {
     return this.#beats.reduce((sum, beats) => sum + beats, 0);
   }
@@ -83,7 +85,7 @@ export class Crew implements Room {
   #take(grant: Grant, { now }: Context, out: Effects): void {
     const present = this.#leases.get(grant.task);
     if (present !== undefined && present.fence >= grant.fence) return;
-    if (grant.until <= now) return; // the desk takes it back by itself
+    if (grant.until <= now) return; // the dispatcher reclaims an expired lease itself
     const agent = present?.agent ?? this.#busy.indexOf(0);
     if (agent < 0) return;
     this.#occupy(agent, 1);
@@ -104,7 +106,7 @@ export class Crew implements Room {
     this.#say(ended, now, out);
   }
 
-  /** Until the desk has heard it; its answer may be lost as well. */
+  /** Sends the result, and schedules a resend in case it or its acknowledgement is lost. */
   #say({ task, fence, desk, stage }: LeaseRecord, now: Millis, out: Effects): void {
     if (stage === 'doing') return;
     const data: Finish = { task, fence, crew: this.#shape.me, status: stage };

@@ -1,8 +1,9 @@
 /**
- * The desk: takes tasks, leases each to a crew under a fencing token, takes it back when the lease is over, and gives it up to the
- * dead letters after some tries or when it is denied. An operator may put a dead letter back; it goes the same way again. What is
- * done is paid by a message that needs an approval.
- * Durable: `task`. Soft: which crews were heard of, and how many of their agents are free.
+ * The dispatcher actor (`desk`) of the simulated reference fleet. It accepts tasks, leases each to a host's worker pool (`crew`)
+ * under a fencing token, and reclaims it when the lease expires. A task that is denied or fails too often becomes a dead letter,
+ * which an operator can retry. A finished task triggers a payment message, which the policy must allow.
+ *
+ * Durable table: `task`. The pools' last heartbeats and free agents are kept only in memory.
  */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -12,11 +13,11 @@ import { type Beat, type Finish, Finished, Granted, Heard, Heartbeat, Pay, Retry
 
 export interface TaskRecord extends Task {
   readonly state: 'ready' | 'leased' | 'done' | 'dead';
-  /** Of the newest lease; 0 before the first. */
+  /** The fencing token of the newest lease, or 0 before the first. */
   readonly fence: number;
-  /** Failed tries since it was submitted or retried. */
+  /** Failed attempts since the task was submitted or retried. */
   readonly failures: number;
-  /** End of the lease, or when a ready task may be leased next. */
+  /** When the lease ends, or when a ready task may next be leased. */
   readonly until: Millis;
   readonly reason: string;
 }
@@ -24,16 +25,16 @@ export interface TaskRecord extends Task {
 export interface FleetShape {
   /** Addresses of the hosts, by number. */
   readonly hosts: readonly string[];
-  /** Number of this one. */
+  /** The number of this host. */
   readonly me: number;
   readonly lease: Millis;
   readonly beatEvery: Millis;
 }
 
-const FAILURES_MAX = 5; // as the bus redelivers before the dead letters
+const FAILURES_MAX = 5; // the same as the bus's redeliveries before a dead letter
 const RETRY_BASE: Millis = 100;
 const RETRY_CAP: Millis = 2000;
-const NOBODY_FREE: Millis = 500; // until the next heartbeats have come in
+const NOBODY_FREE: Millis = 500; // how long to wait for heartbeats when no agent is free
 
 export class Desk implements Room {
   readonly name = 'desk';
@@ -85,7 +86,7 @@ export class Desk implements Room {
     this.#lease({ task, cell, risky, state: 'ready', fence: 0, failures: 0, until: 0, reason: '' }, context, out);
   }
 
-  /** Gives it to the next crew with a free agent, or waits for one. */
+  /** Leases the task to the next pool with a free agent, or schedules another try. */
   #lease(task: TaskRecord, { now }: Context, out: Effects): void {
     const crew = this.#crew(now);
     if (crew === null) return this.#put({ ...task, state: 'ready', until: now + NOBODY_FREE }, out);
@@ -131,7 +132,7 @@ export class Desk implements Room {
     out.send({ contract: Heard, data: { task: id, fence }, audience: this.#shape.hosts[crew]!, subject: id, ttl: 5000 });
   }
 
-  /** Once, in the transaction that ends the task: what keeps it from being paid twice is the message's own key. */
+  /** Sends the payment in the commit that finishes the task. Only the message's idempotency key prevents a double payment. */
   #done(task: TaskRecord, out: Effects): void {
     this.#put({ ...task, state: 'done', until: 0 }, out);
     const { hosts } = this.#shape;

@@ -1,13 +1,13 @@
 /**
- * What a disk serves when it is opened, against what was handed to it: everything that it acknowledged, of the rest some first
- * part commit by commit, no commit by halves, and not one character that was never written.
+ * Checks what a simulated store returns on opening against the commits it was given. It must contain every acknowledged commit
+ * and some prefix of the others, with no partial commit and no data that was never written.
  */
 import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 import { Records } from '../store.ts';
 
 export class DiskWatch {
   #records = new Records<string>();
-  /** Handed over and not acknowledged, in order. */
+  /** Commits issued but not acknowledged, in order. */
   #issued: Commit[] = [];
 
   issued(commit: Commit): void {
@@ -18,7 +18,7 @@ export class DiskWatch {
     while (this.#issued.length > 0 && this.#issued[0]!.sequence <= sequence) this.#apply(this.#issued.shift()!);
   }
 
-  /** Answers what is wrong with it, or null. What is served counts from now on. */
+  /** Checks the records of a newly opened store. Returns the discrepancy, or null. Those records become the new baseline. */
   opened(served: readonly StoredWrite[]): string | null {
     const unheard = this.#issued;
     this.#issued = [];

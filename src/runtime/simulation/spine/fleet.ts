@@ -1,8 +1,10 @@
 /**
- * The small fleet: real rooms on real hosts, agents as rows, callers outside, and a world that is changed under fencing tokens. It
- * puts them on virtual time, brings about what the seed drew, and judges at the end.
+ * The reference fleet: a small distributed workload that tests the real host under simulated faults. This file starts its hosts
+ * and clients in virtual time, injects the incidents drawn from the seed, and checks the final state. Each host runs four actors:
+ * a dispatcher (`desk`), a worker pool (`crew`), a replicated map (`board`) and `counters`.
  *
- *   callers ─▶ desks ─grant▶ crews ─activity▶ cells of the world        boards ◀─▶ boards        counters ─stream▶ counters
+ *   clients ─▶ dispatchers ─lease─▶ worker pools ─activity─▶ an external resource guarded by fencing tokens
+ *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
  */
 import type { Millis, Random } from '../../../core/kernel/index.ts';
 import type { Gate, LedgerEntry, Outcome, RecordWrite, Room } from '../../../core/ports/index.ts';
@@ -29,41 +31,41 @@ import { DiskWatch } from './disk-watch.ts';
 import { LedgerWatch } from './log.ts';
 import { type HostWatch, type Report, type Risky, watchPorts, watchRoom } from './watch.ts';
 
-/** Where a test may put a planted bug; nothing of it is ever set elsewhere. */
+/** Hooks through which a test injects a bug, to prove that a checker finds it. They are never set otherwise. */
 export interface FleetPlant {
-  /** Inside its checks: the room is wrong. */
+  /** Wraps an actor inside its checker, to simulate a bug in the actor. */
   room?(room: Room, host: number): Room;
-  /** Outside its checks: the host is wrong about it. */
+  /** Wraps an actor outside its checker, to simulate a bug in the host. */
   around?(room: Room, host: number): Room;
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
   gate?(gate: Gate): Gate;
   admits?(admits: Admits): Admits;
-  /** What the disks really survive, whatever they promise. */
+  /** The worst crash that the disks really survive, when that is less than the fleet expects. */
   readonly survives?: 'process-kill';
-  /** A disk that is wrong, for each host. */
+  /** Creates a faulty disk for each host. */
   disk?(): SimDisk;
-  /** What happens to a log after it was signed, before it is judged. */
+  /** Tampers with a ledger after it was signed and before it is checked. */
   ledger?(entries: readonly LedgerEntry[]): readonly LedgerEntry[];
 }
 
-/** The resource's own check: an older fence than it has seen for that task is turned away. */
+/** The external resource's fencing check. It rejects a token older than the newest that it has seen for the task. */
 export type Admits = (task: string, fence: number) => boolean;
 
-/** Longer than leases, retries and the longest way of a lost entry. */
+/** Longer than leases, retries and the slowest recovery of a lost stream entry. */
 const QUIET: Millis = 120_000;
 const AFTERGLOW: Millis = 3000;
 const LOOK_EVERY: Millis = 500;
 const OPERATOR_EVERY: Millis = 3000;
 const RETRIES_MAX = 3;
 const REALM = 'fleet';
-const IDEMPOTENCY_KEYS_MIN = 1024; // every message of a small fleet; a host makes the table anew at every start
+const IDEMPOTENCY_KEYS_MIN = 1024; // enough for a small fleet; a host reallocates the table at every start
 
 export function runFleet(
   options: FleetOptions,
   plant: FleetPlant = {},
   more: { trace?: boolean; crypto?: Crypto } = {},
 ): SimulationResult {
-  checking(); // without it every message would fail in its room, which is only one more fault here
+  checking(); // fail now if the schema library is missing, or its errors would look like injected faults
   const { seed, storm, faults } = options;
   return simulate(
     { seed, storm, faults, quiet: QUIET, afterglow: AFTERGLOW, eventsMax: 4_000_000, trace: more.trace === true },
@@ -90,7 +92,7 @@ export class FleetWorld implements Scenario {
   readonly #watches: readonly HostWatch[];
   readonly #plant: FleetPlant;
   readonly #admits: Admits;
-  /** By task: the fence that it was last changed under. */
+  /** The fencing token under which each task last changed the resource. */
   readonly #changed = new Map<string, number>();
   readonly #tasks = new Map<string, TaskRecord>();
   readonly #retries = new Map<string, number>();
@@ -216,7 +218,7 @@ export class FleetWorld implements Scenario {
     }
   }
 
-  /** Heartbeats of all agents in the present lives of their hosts. */
+  /** Returns the total heartbeats of all agents since their hosts last started. */
   beats(): number {
     return this.#rooms.reduce((sum, { crew }) => sum + crew.query(), 0);
   }
@@ -240,7 +242,7 @@ export class FleetWorld implements Scenario {
       const inner = watchRoom(plant.room?.(room, me) ?? room, () => this.#oscillators[me]!.now(), this.#risky(me), this.#report);
       return plant.around?.(inner, me) ?? inner;
     };
-    // A host makes all its rooms anew at each load, in this order.
+    // A host recreates all its actors on each load, in this order.
     return [
       () => {
         this.#rooms[me] = make();
@@ -285,7 +287,7 @@ export class FleetWorld implements Scenario {
 
   #over(task: TaskRecord | undefined): boolean {
     if (task?.state === 'done') return true;
-    // Somebody would have to look at it; nobody is left to.
+    // A task that is still denied after all retries counts as finished.
     return task?.state === 'dead' && (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX && task.reason === 'denied';
   }
 
@@ -297,7 +299,7 @@ export class FleetWorld implements Scenario {
     return null;
   }
 
-  /** Puts dead letters back, a few times each; what failed for another reason than the policy, until it is done. */
+  /** Plays the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
   #operator(): void {
     for (const { task, state, reason } of this.#tasks.values()) {
       if (state !== 'dead') continue;
@@ -351,7 +353,7 @@ export class FleetWorld implements Scenario {
     }
   }
 
-  /** Some hosts and callers from the others; one way: only what they send. */
+  /** Partitions some hosts from the others. If `oneWay` is set, only their outgoing messages are lost. */
   #partition(side: readonly number[], oneWay: boolean, lasts: Millis): void {
     const inside = new Set(side);
     const links: (readonly [string, string])[] = [];
@@ -371,6 +373,7 @@ export class FleetWorld implements Scenario {
     });
   }
 
+  /** Clogs the links one after another and releases them in a different order. */
   #swizzle(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
     for (const [from, to] of links) {
       const [begins, ends] = [random.below(lasts), lasts + random.below(lasts)];

@@ -1,4 +1,4 @@
-/** A small fleet of hosts, everything that goes wrong in it, and its checkers. */
+/** The reference fleet: a small simulated workload on real hosts, with its faults and its invariant checkers. */
 export { Board } from './board.ts';
 export { type Cell, Cells, CellSet, type CellWrite, type Progress, SetCell, Step } from './contracts.ts';
 export { Counters, type CountersView } from './counters.ts';
