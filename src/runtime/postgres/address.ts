@@ -1,6 +1,6 @@
 /**
- * Reads a PostgreSQL URL. As in libpq it may list several servers, of which the one that accepts writes is used. No error quotes any
- * part of it, because a password with an unescaped character spills into the other parts.
+ * Parses a PostgreSQL URL. As in libpq, it may list several servers, and the one that accepts writes is used. Errors never quote
+ * any part of the URL, because a password with an unescaped character can spill into the other parts.
  */
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { tlsAttempts } from './ssl-mode.ts';
@@ -8,7 +8,7 @@ import { tlsAttempts } from './ssl-mode.ts';
 export const DEFAULT_SCHEMA = 'skein';
 
 const URL_PARTS = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)([^?]*)\??(.*)$/s;
-/** Any other `@` after the host ends a password that has a `/` or a `?`. */
+/** Parameters whose value may contain `@`. Any other `@` after the host suggests a password with an unescaped `/` or `?`. */
 const MAY_HOLD_AT = /^(user|password|host|options|(fallback_)?application_name|ssl(cert|key|rootcert|password))=/;
 const SCHEMA = /^(?!pg_)[A-Za-z_][\w-]{0,62}$/;
 const POOL_SIZE_MIN = 2; // some transactions read through a second connection
@@ -18,19 +18,19 @@ const IDLE_TRANSACTION = 'idle_in_transaction_session_timeout';
 export interface StoreAddress {
   readonly servers: readonly ServerAddress[];
   readonly schema: string;
-  /** Null where the URL does not set it. */
+  /** Null if the URL does not set it. */
   readonly poolSize: number | null;
   readonly idleTransactionMs: number | null;
 }
 
 export interface ServerAddress {
-  /** For `pg`, with the credentials. Two if `sslmode` allows connections both with and without TLS, the preferred one first. */
+  /** URLs for `pg`, with credentials. There are two, the preferred one first, if `sslmode` allows both TLS and plaintext. */
   readonly urls: readonly string[];
   /** For messages: host, port and database, and the schema unless it is the default. */
   readonly name: string;
 }
 
-/** `hasOwnTls`: the caller supplies the TLS settings, which replace `sslmode`. Throws `InvalidOptionError`. */
+/** `hasOwnTls` means that the caller supplies TLS settings, which replace `sslmode`. Throws `InvalidOptionError`. */
 export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
   const [, start, hosts = '', path = '', query = ''] = URL_PARTS.exec(text.trim()) ?? [];
   const pairs = query.split('&').filter((pair) => pair !== '');
@@ -50,7 +50,7 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     if (parsed === null) throw malformedUrl();
     const host = parameters.get('host') ?? parsed.hostname;
     const urls = tlsAttempts(parameters, { hasOwnTls, isSocket: /^(\/|%2f)/i.test(host) }).map((changes) => {
-      // A pooler refuses the timeout as a startup parameter, so each transaction sets it.
+      // A pooler rejects the idle timeout as a startup parameter, so it is removed here and set by each transaction.
       const kept = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
       const added = Object.entries(changes).flatMap(([name, value]) => (value === null ? [] : `${name}=${encodeURI(value)}`));
       return `${start}${server}${path || '/'}?${[...kept, ...added].join('&')}`;

@@ -1,4 +1,4 @@
-/** Puts a host's data in PostgreSQL instead of its directory. */
+/** The storage backend that keeps a host's records and blobs in PostgreSQL instead of its state directory. */
 import type { Blobs } from '../embedded/index.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
 import { postgresBlobs } from './blobs.ts';
@@ -10,7 +10,7 @@ import type { LogicalHost } from './tenure.ts';
 export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen' | 'cipher'> {
   /** Hosts with the same owner share their blobs. */
   readonly owner: string;
-  /** Abort it when this process has lost the host, so that nothing waits for the database any longer. */
+  /** Abort it when this process loses ownership of the host, so that nothing keeps waiting for the database. */
   readonly lost: AbortSignal;
 }
 
@@ -19,11 +19,11 @@ export interface PostgresBackend {
   readonly isEncrypted: boolean;
   erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: Omit<LogicalHost, 'database' | 'mayOpen'>): PostgresStore;
-  /** The time of the host's last commit, on the clock of the process that made it; 0 if it is new. */
+  /** Returns the time of the host's last commit, by the clock of the process that made it, or 0 for a new host. */
   committedAt(realm: string, host: string): Promise<number>;
 }
 
-/** The `backend` option of `openHost`. */
+/** Returns a value for the `backend` option of `openHost`. */
 export function postgresBackend({ owner, lost, ...shared }: PostgresBackendOptions): PostgresBackend {
   const { database } = shared;
   return {

@@ -1,4 +1,4 @@
-/** Blobs as rows named by the SHA-256 of their plaintext. */
+/** Stores blobs as PostgreSQL rows, keyed by the SHA-256 of their plaintext. */
 import { hash } from 'node:crypto';
 import { messageOf, SkeinError, StorageError } from '../../core/kernel/index.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
@@ -6,7 +6,7 @@ import type { Blobs } from '../embedded/index.ts';
 import type { Database } from './database.ts';
 import { despiteOutage } from './outage.ts';
 
-/** The blobs of one `owner`, such as a fleet. A call waits for an unavailable database until `giveUp` is aborted. */
+/** Returns the blobs of one `owner`, such as a fleet. Calls wait for an unavailable database until `giveUp` is aborted. */
 export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal, cipher?: StoreCipher | null): Blobs {
   const query = <Row>(text: string, ...values: unknown[]): Promise<Row[]> =>
     despiteOutage(() => database.query<Row>(text, [owner, ...values]), giveUp).catch((cause: unknown) => {
@@ -16,7 +16,7 @@ export function postgresBlobs(database: Database, owner: string, giveUp: AbortSi
     async put(content) {
       const bytes = Buffer.from(content);
       const sha256 = hash('sha256', bytes);
-      // The time tells a sweep for unused blobs that it was just used.
+      // Update `used_at`, so that garbage collection sees the recent use.
       await query(
         'INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT (owner, sha256) DO UPDATE SET used_at = now()',
         sha256,

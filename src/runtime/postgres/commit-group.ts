@@ -1,4 +1,6 @@
-/** Collects consecutive commits of one host, and turns them into the rows that one statement writes. */
+/**
+ * Group commit for PostgreSQL: collects consecutive commits of one host, and turns them into the rows that one statement writes.
+ */
 import { concat } from '../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../core/ports/index.ts';
 import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerLeafOfHash } from '../../core/protocol/ledger.ts';
@@ -11,7 +13,7 @@ export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;
 const FIRST_BYTES = 8192; // most groups hold one or two commits
 const NOTHING = new Uint8Array(0);
 
-/** One opening of a host. */
+/** The state of one opening of a host by this process, its `holder`. */
 export interface Tenure {
   /** The id of the host's row. */
   readonly id: number;
@@ -33,9 +35,9 @@ type EntryRow = [
 type JournalRow = [sequence: number, kind: number, inputs: Uint8Array, writes: Uint8Array];
 
 export interface SealedGroup {
-  /** Roughly its size. */
+  /** The group's approximate size. */
   readonly bytes: number;
-  /** What the host's row must be, and then what it becomes. */
+  /** The fencing check: the values that the host's row must have, followed by its new values. */
   readonly fence: [
     id: number,
     incarnation: number,
@@ -48,7 +50,7 @@ export interface SealedGroup {
   readonly puts: readonly [...Place, version: number, value: Uint8Array][];
   readonly deletions: readonly Place[];
   readonly entries: readonly EntryRow[];
-  /** The entries of earlier groups whose bodies are erased. */
+  /** Entries of earlier groups whose bodies are to be erased. */
   readonly erased: readonly [index: number][];
   readonly journal: readonly JournalRow[];
 }
@@ -58,7 +60,7 @@ export class CommitGroup {
   last: number;
   readonly #tenure: Tenure;
   readonly #packet: Packet;
-  /** The last write of each record: one statement may not change a row twice. */
+  /** The last write of each record, because one statement may not change a row twice. */
   readonly #writes = new Map<string, RecordWrite>();
 
   constructor(tenure: Tenure, first: number) {
@@ -77,7 +79,7 @@ export class CommitGroup {
     for (const write of commit.writes) this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
   }
 
-  /** Call it once, and for groups in their order: it appends to the Merkle log. */
+  /** Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. */
   seal(): SealedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
     const entries = new EntryRows(range);

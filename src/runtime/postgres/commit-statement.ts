@@ -1,7 +1,8 @@
 /**
- * Writes the commit groups of one or more hosts as a single SQL statement. It is atomic, holds no lock while the client is paused, and
- * writes nothing of a group unless its host's row is as that holder left it. That check is both the fence and what makes a repeat
- * harmless. Every row carries its group's position `n` instead of the host's id, because two holders of one host may share a statement.
+ * Writes the commit groups of one or more hosts as a single SQL statement, which is atomic and holds no lock while the client is
+ * paused. A group is written only if its host's row is exactly as this process left it. That check fences off a former owner of
+ * the host, and makes a retry harmless. Rows carry their group's position `n` instead of the host's id, because two owners of one
+ * host may share a statement.
  */
 import { byteaArray } from './array-parameter.ts';
 import type { SealedGroup } from './commit-group.ts';
@@ -38,9 +39,9 @@ const sql = (condition: string): string => `
       AS j (n, sequence, class, inputs, writes) USING (n)
   ) SELECT n FROM fence`;
 
-// Both are prepared, because planning them takes longer than running them.
+// Both statements are prepared, because planning them takes longer than running them.
 export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('') };
-/** Skips a host that another transaction has locked, so that it neither delays the others nor deadlocks with them. */
+/** Skips a host that another transaction has locked, so that it neither delays the other groups nor causes a deadlock. */
 const COMMIT_GROUPS: Prepared = {
   name: 'skein_commit_groups',
   text: sql('AND h.id = ANY (ARRAY(SELECT id FROM skein.host WHERE id = ANY ($3) FOR NO KEY UPDATE SKIP LOCKED))'),
@@ -57,7 +58,7 @@ export async function writeGroups(database: Queryable, groups: readonly SealedGr
 }
 
 function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
-  /** One array for the groups' positions, then one for each column. */
+  /** Returns one array with each row's group position, then one array per column. */
   const columns = (rowsOf: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
     const rows = groups.flatMap(rowsOf);
     const values = Array.from(types, (type, column) => {
@@ -66,7 +67,7 @@ function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
     });
     return [groups.flatMap((group, n) => rowsOf(group).map(() => n)), ...values];
   };
-  // In the types, `b` is a column of bytes, `t` of text and `i` of integers.
+  // In the type strings, `b` is a column of bytes, `t` of text and `i` of integers.
   return [
     Date.now(),
     ...columns(({ fence }) => [fence], 'iitiiib'),

@@ -1,4 +1,4 @@
-/** Creates the clients of a database's servers, and remembers for each server whether it took a connection with or without TLS. */
+/** Creates `pg` clients for a database's servers, and remembers for each server whether to connect with or without TLS. */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
 import { lacksTls, mayAcceptOtherTransport } from './ssl-mode.ts';
@@ -7,9 +7,9 @@ export class Connector {
   readonly #pg: typeof Pg;
   readonly #servers: readonly ServerAddress[];
   readonly #config: () => Pg.ClientConfig;
-  /** By server, the index in its `urls` that the next client uses. */
+  /** For each server, the index in its `urls` that the next client uses. */
   readonly #choices: number[];
-  /** The errors after which the choice was changed. */
+  /** The errors that caused a switch between TLS and plaintext. */
   readonly #switched = new WeakSet<object>();
 
   constructor(pg: typeof Pg, servers: readonly ServerAddress[], config: () => Pg.ClientConfig) {
@@ -17,7 +17,7 @@ export class Connector {
     this.#choices = servers.map(() => 0);
   }
 
-  /** It is not connected yet. */
+  /** Returns a client that is not connected yet. */
   client(server: number): Pg.Client {
     const [{ urls }, choice] = [this.#servers[server]!, this.#choices[server]!];
     const client = new this.#pg.Client({ ...this.#config(), connectionString: urls[choice]! });
@@ -31,7 +31,10 @@ export class Connector {
     return client.on('error', () => {}); // the next query reports it
   }
 
-  /** Repeats `connect`, which connects a new client, if the server refused the transport and `sslmode` allows the other one. */
+  /**
+   * Calls `connect`, which must use a new client, and retries if the server rejected the transport and `sslmode` allows the
+   * other.
+   */
   async negotiate<T>(connect: () => Promise<T>): Promise<T> {
     const errors: unknown[] = [];
     do {

@@ -23,21 +23,21 @@ export interface DatabaseOptions {
   readonly url: string;
   /** Called for each new connection, so that renewed certificates are used. Default: what the URL says. */
   readonly tls?: () => ConnectionOptions;
-  /** How long to wait for the answer to a query, and for a connection while the server has none left. */
+  /** How long to wait for a query's result, and for a connection while the server is at its connection limit. */
   readonly queryMs?: number;
-  /** The size of the pool, unless the URL's `skein_pool_size` is smaller. Default: that parameter, else 10. */
+  /** The pool size, capped by the URL's `skein_pool_size`. Default: that parameter, or else 10. */
   readonly connections?: number;
   /**
-   * For a long-running process. While the server has no connection left, `open` calls this once and waits five minutes instead of
-   * five seconds. The pool then keeps one connection even when it is idle.
+   * For long-running processes. If the server is at its connection limit, `open` calls this once and waits five minutes instead
+   * of five seconds. Setting it also makes the pool keep one idle connection.
    */
   readonly onConnectionLimit?: (detail: string) => void;
 }
 
 export interface Queryable {
   /**
-   * `bigint` columns arrive as strings. Without `values`, `text` may hold several statements and no rows are returned for them.
-   * In `text`, `skein.`, `SCHEMA skein` and `'skein'` stand for the schema that the URL names.
+   * `bigint` columns are returned as strings. Without `values`, `text` may contain several statements, whose rows are not
+   * returned. In `text`, `skein.`, `SCHEMA skein` and `'skein'` are replaced with the schema that the URL names.
    */
   query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]>;
 }
@@ -50,9 +50,9 @@ export class Database implements Queryable {
   readonly #poolSize: number;
   readonly #queryMs: number;
   readonly #sessions = new Map<Pg.Client, Session>();
-  /** The connections in use, and since when. */
+  /** The connections in use, with the time they were taken. */
   readonly #busy = new Map<Pg.Client, number>();
-  /** Rejects a request that waits for a connection. A pool that ends would leave it waiting for ever. */
+  /** Reject functions of requests that are waiting for a connection. Closing the pool would otherwise leave them hanging. */
   readonly #waiting = new Set<(error: Error) => void>();
   #regrowth: NodeJS.Timeout | undefined;
 
@@ -81,7 +81,7 @@ export class Database implements Queryable {
     this.#pool.on('error', () => {}); // an idle connection was lost
   }
 
-  /** Resolves once a server has answered. Rejects with `InvalidOptionError` for a malformed URL. */
+  /** Resolves once a server has responded. Rejects with `InvalidOptionError` for a malformed URL. */
   static async open(options: DatabaseOptions): Promise<Database> {
     const pg = await import('pg').catch((cause: unknown) => {
       throw new StoreError('failed', 'storing data in PostgreSQL requires an optional package: run npm install pg', { cause });
@@ -99,7 +99,7 @@ export class Database implements Queryable {
     }
   }
 
-  /** For messages; without the credentials. */
+  /** The current server's address without credentials, for messages. */
   get name(): string {
     return this.#address.servers[this.#primary.current]!.name;
   }
@@ -112,12 +112,14 @@ export class Database implements Queryable {
     return this.#withConnection(false, (connection) => connection.query<Row>(text, values));
   }
 
-  /** Rolls back if `work` rejects. After an error with the code `busy` the transaction may have been committed. */
+  /** Rolls back if `work` rejects. After an error with the code `busy`, the transaction may still have been committed. */
   transaction<T>(work: (transaction: Queryable) => Promise<T>): Promise<T> {
     return this.#withConnection(true, work);
   }
 
-  /** Fails the requests that are overdue. After a network partition, TCP may take as long again to send them once more. */
+  /**
+   * Fails the overdue requests, so they can be retried. After a partition heals, TCP can take as long again to retransmit them.
+   */
   dropOverdue(): void {
     for (const [client, since] of this.#busy) if (performance.now() - since >= OVERDUE_MS) sever(client);
   }
@@ -130,7 +132,7 @@ export class Database implements Queryable {
     });
   }
 
-  /** A connection on which something failed is closed, which also rolls back its transaction. */
+  /** Runs `use` on a pooled connection. After any failure the connection is closed, which also rolls back its transaction. */
   async #withConnection<T>(isTransaction: boolean, use: (connection: Queryable) => Promise<T>): Promise<T> {
     const watch = setInterval(() => this.#primary.search(), OVERDUE_MS);
     let client: Pg.PoolClient | undefined;
@@ -154,7 +156,7 @@ export class Database implements Queryable {
     }
   }
 
-  /** Tries each server. While one of them has no connection left, it keeps trying for `waitMs`. */
+  /** Tries each server in turn. If one is at its connection limit, it keeps retrying for `waitMs`. */
   async #connect(waitMs: number, onLimit?: (error: StoreError) => void): Promise<Session> {
     const deadline = performance.now() + waitMs;
     for (let round = 1; ; round++) {
@@ -178,7 +180,7 @@ export class Database implements Queryable {
     }
   }
 
-  /** For a moment, requests queue for the connections that the pool has instead of asking the server for more. */
+  /** Briefly caps the pool at its current size, so that requests queue instead of asking the server for more connections. */
   #pauseGrowth(): void {
     const { options, totalCount } = this.#pool;
     options.max = Math.max(Math.min(2, this.#poolSize), totalCount);
@@ -213,7 +215,7 @@ export class Database implements Queryable {
     }
   }
 
-  /** Whatever dropped one connection has probably dropped the idle ones too, and each would hold up another request. */
+  /** Closes silently dropped connections. Idle ones were probably dropped too and would each stall a request, so they also go. */
   async #severDropped(probe: Pg.Client): Promise<void> {
     const dropped = await findDropped(probe, this.#sessions.values());
     if (dropped.length === 0) return;

@@ -1,21 +1,21 @@
 /**
- * Tells a connection that a NAT or load balancer has silently dropped from one whose statement is only slow: over a new connection,
- * the server says whether it is working on that statement.
+ * Distinguishes a connection that a NAT or load balancer has silently dropped from one whose statement is merely slow. It asks
+ * the server, over a new connection, whether it is working on that statement.
  */
 import type * as Pg from 'pg';
 import type { Request, Session } from './session.ts';
 
-const SILENT_MS = 900; // an answer may be on its way, so one observation is not enough
-const UPLOAD_BYTES_PER_MS_MIN = 128; // the server shows a statement only once all of it has arrived
+const SILENT_MS = 900; // a reply may be in flight, so two observations this far apart are needed
+const UPLOAD_BYTES_PER_MS_MIN = 128; // allows for upload time, since the server lists only fully received statements
 const WORKING = `
   SELECT tag FROM unnest($1::text[]) AS tag WHERE current_setting('track_activities') = 'off' OR EXISTS (
     SELECT FROM pg_stat_activity
     WHERE starts_with(query, tag) AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Client')`;
 
-/** When the server was first seen not to work on a request, and how much its connection had received by then. */
+/** When the server was first seen not working on a request, and the bytes that its connection had received by then. */
 const suspects = new WeakMap<Request, { readonly since: number; readonly bytesRead: number }>();
 
-/** The sessions whose statement or answer is lost. It takes two calls, about a second apart, to find one. */
+/** Returns the sessions whose statement or reply was lost. Detection takes two calls, about a second apart. */
 export async function findDropped(probe: Pg.Client, sessions: Iterable<Session>): Promise<Session[]> {
   const waiting = [...sessions].flatMap((session) => {
     const { request, socket } = session;

@@ -1,4 +1,4 @@
-/** A logical host in PostgreSQL as an `ErasableStore`. */
+/** Implements `ErasableStore`, the operations needed to erase or export a user's data, for a host stored in PostgreSQL. */
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
@@ -14,7 +14,7 @@ import { postgresSearch } from './search-tables.ts';
 
 const PAGE_ROWS = 5000;
 
-/** `owner`: the fleet, whose partitions in one database share their blobs. */
+/** `owner` is the fleet, whose partitions in one database share their blobs. */
 export async function postgresErasable(
   database: Database,
   {
@@ -51,7 +51,7 @@ export async function postgresErasable(
     async sweepBlobs(names, since) {
       await sweepBlobs(database, { fleet: owner, before: since, erased: { names, since }, keys: { cipher: async () => cipher } });
     },
-    scrub: async () => {}, // the server's own files are beyond Skein's reach
+    scrub: async () => {}, // Skein cannot scrub the server's own files
   };
 }
 

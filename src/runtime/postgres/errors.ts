@@ -1,17 +1,17 @@
-/** Turns what `pg` throws into a `StoreError` that names the cause. `busy` and `full` mean that a retry may succeed. */
+/** Converts `pg` errors to a `StoreError` that names the cause. The codes `busy` and `full` mean that a retry may succeed. */
 import { messageOf } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
 type Known = readonly [pattern: RegExp, code: StoreError['code'], what: string];
 
 const CONNECTION_LIMIT = /^(53300 |08P01 no more connections)/;
-/** The server works, but not with this data: bad values, constraints, triggers, check options and size limits. */
+/** SQLSTATE classes for data that a healthy server rejects: bad values, constraints, triggers, check options and size limits. */
 const REFUSAL = /^(22|23|27|44|54|P0)\w{3} /;
 const DENIED = 'denied a permission: the user needs';
 
 /**
- * Matched against the SQLSTATE or Node's error code, a space and the message. The first match counts. PgBouncer reports everything
- * as 08P01, and `pg` has no codes for its own errors.
+ * Patterns for the SQLSTATE or Node error code, followed by a space and the message. The first match wins. PgBouncer reports
+ * everything as 08P01, and `pg` has no codes for its own errors.
  */
 const KNOWN: readonly Known[] = [
   [
@@ -53,7 +53,7 @@ export function databaseError(server: string, cause: unknown): StoreError {
   return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });
 }
 
-/** Whether the server, the role, the database or a pooler has no connection left. */
+/** Whether the server, the role, the database or a pooler has reached its connection limit. */
 export function isConnectionLimit(cause: unknown): boolean {
   return CONNECTION_LIMIT.test(codeAndMessage(cause));
 }

@@ -1,9 +1,9 @@
-/** A fleet whose partitions are in several databases: the main one, and one for each region that has its own. */
+/** The databases of a fleet whose partitions are spread over several: the main one, and one for each region that has its own. */
 import type { Database } from './database.ts';
 import { type CipherSource, FLEET_REALM, type LedgerHead, ledgerName, readableHeads } from './history-rows.ts';
 
 export interface FleetStores {
-  /** Those that this process reaches, the main one first. */
+  /** The databases that this process can reach, the main one first. */
   readonly databases: readonly Database[];
   readonly unreached: readonly UnreachedRegion[];
 }
@@ -11,16 +11,16 @@ export interface FleetStores {
 export interface UnreachedRegion {
   readonly region: string;
   readonly partitions: readonly string[];
-  /** A sentence with the region, its partitions and the cause. */
+  /** A sentence that names the region, its partitions and the cause. */
   readonly problem: string;
 }
 
-/** Its `id` is unique only within its database. */
+/** A partition's ledger head with its database. Its `id` is unique only within that database. */
 export interface LocatedHead extends LedgerHead {
   readonly database: Database;
 }
 
-/** The partitions that were ever opened, in the order of their numbers. */
+/** Returns the ledger head of every partition that was ever opened, ordered by partition number. */
 export async function locatedHeads(
   databases: readonly Database[],
   fleet: string,
@@ -32,7 +32,7 @@ export async function locatedHeads(
   return (await Promise.all(each)).flat().toSorted((a, b) => a.name.length - b.name.length || (a.name < b.name ? -1 : 1));
 }
 
-/** By `ledgerName`. */
+/** Returns the `ledgerName` of each partition in the unreachable regions. */
 export function unreachedLedgers(unreached: readonly UnreachedRegion[]): ReadonlySet<string> {
   return new Set(unreached.flatMap(({ partitions }) => partitions.map((name) => ledgerName({ realm: FLEET_REALM, name }))));
 }

@@ -1,6 +1,7 @@
 /**
- * Indexes the ledger and the journal behind the commits, so that a commit pays nothing for it, and bounds the journal's window.
- * One row holds the hashes of all keys that a block of rows mentions. Readers scan the rows after the last block.
+ * Indexes the ledger and the journal in the background, so that commits pay nothing for it. One index row has the hashes of all
+ * keys that a block of rows mentions, and readers scan the unindexed rows after the last block. It also trims the journal's
+ * window, the inputs that are kept only up to a size limit.
  */
 import { addEntryKeys, addInputKeys, hashOf } from '../embedded/store/history-index.ts';
 import { WINDOW_BYTES_MAX } from '../embedded/store/history-keeper.ts';
@@ -22,19 +23,19 @@ export const LEDGER = 0 as const;
 export const JOURNAL = 1 as const;
 export type Log = typeof LEDGER | typeof JOURNAL;
 
-const BLOCK_ROWS = 335; // with the row after them, the first three pages of a cursor
+const BLOCK_ROWS = 335; // with one row of lookahead, exactly the first three pages of a cursor
 const BLOCK_BYTES = 2 ** 20;
 const SPAN = 'after::float8[] AS after, last::float8[] AS last';
 
-/** Rows that follow each other. The rows of one commit are never split. */
+/** Consecutive rows. The rows of one commit are never split across blocks. */
 export interface Block<Row> {
   readonly rows: readonly Row[];
   readonly last: Place;
-  /** False if the span ended first. */
+  /** False if the span ended before the block was full. */
   readonly isFull: boolean;
 }
 
-/** With decrypted bodies. */
+/** Reads one block of ledger entries, with their bodies decrypted. */
 export async function ledgerBlock(
   within: Queryable,
   host: StoredHost,
@@ -76,7 +77,7 @@ async function blockOf<Row>(
   return { rows, last: span.last, isFull: false };
 }
 
-/** What to read next: the rest of the first block after `after` that may match, or else the rows that are in no block. */
+/** Returns the range to read next: the rest of the first block after `after` that may match, or else the unindexed rows. */
 export async function nextSpan(
   within: Queryable,
   { id }: StoredHost,
@@ -84,7 +85,7 @@ export async function nextSpan(
   after: Place,
   wanted: { readonly keys: readonly string[] } | { readonly from: number; readonly to: number },
 ): Promise<Span> {
-  // Materialized, because the planner would otherwise walk the blocks in order instead of using the index of their keys.
+  // MATERIALIZED makes the planner use the index on `keys`, instead of scanning the blocks in order.
   const [matching, ...values] =
     'keys' in wanted
       ? [
@@ -107,7 +108,7 @@ export interface IndexOptions {
   readonly windowBytesMax?: number;
 }
 
-/** Indexes all full blocks. Two processes that do so at once compute the same ones. */
+/** Indexes all full blocks. It is safe to run concurrently, because every process computes the same blocks. */
 export async function indexHistory(database: Database, host: StoredHost, options: IndexOptions = {}): Promise<void> {
   const { signal, blockRows = BLOCK_ROWS, windowBytesMax = WINDOW_BYTES_MAX } = options;
   for (const log of [LEDGER, JOURNAL]) while (await indexBlock(database, host, log, blockRows)) signal?.throwIfAborted();
@@ -140,7 +141,7 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
   return true;
 }
 
-/** Deletes the window's rows in the oldest blocks, and notes for each incarnation up to where they are gone. */
+/** Deletes the window's rows in the oldest blocks, and records for each incarnation the last commit that was dropped. */
 async function boundWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
   const excess = await database.query<Span>(
     `SELECT ${SPAN} FROM (
@@ -167,7 +168,7 @@ async function indexedTo(from: Queryable, id: number, log: Log): Promise<Place> 
   return (await from.query<Span>(query, [id, log]))[0]?.last ?? WHOLE_LOG.after;
 }
 
-/** Hashes collide, so readers check what they find. */
+/** Hashes can collide, so readers must check their results. */
 function hashesOf(keys: Iterable<string>): number[] {
   return Array.from(keys, (key) => hashOf(key) | 0);
 }

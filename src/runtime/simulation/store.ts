@@ -1,9 +1,10 @@
 /**
- * Store and ledger of one host in memory, on virtual time. A commit becomes durable some time after it was issued and is
- * acknowledged after that; a crash keeps every acknowledged commit and some prefix of the others, as a disk would. It may leave
- * the next commit half written, which the checksum finds: it counts as not written. It may change a bit of what was durable,
- * which the checksum finds too: the store refuses to open until somebody restores it, and never serves it.
- * The ledger is the same Merkle log as on disk; hashes are computed when somebody reads them.
+ * An in-memory store and ledger for one simulated host, in virtual time. A commit becomes durable after a delay, and is then
+ * acknowledged. Like a real disk, a crash keeps every acknowledged commit and some prefix of the others.
+ *
+ * A crash may also tear the next commit, which then fails its checksum and counts as unwritten. Or it may flip a bit of durable
+ * data, and the store then refuses to open until it is restored. The ledger is the same Merkle log as in a real store, with
+ * hashes computed lazily.
  */
 import { assert, concat, type Millis, PassingMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
 import { compareKeys, isInRange } from '../../core/ports/cold-records.ts';
@@ -26,15 +27,15 @@ import { encodeLedgerHeader, erasedBy, ledgerLeafOfHash } from '../../core/proto
 import { MerkleRange } from '../../core/structures/index.ts';
 import type { Timeline } from './timeline.ts';
 
-/** What the crash of a host's surroundings can be; `process-kill` is the mildest. */
+/** The severity of a crash. `process-kill` is the mildest. */
 export type CrashKind = Exclude<Survives, 'nothing'>;
 
 const SEVERITY: Readonly<Record<Survives, number>> = { nothing: 0, 'process-kill': 1, 'os-crash': 2, 'node-loss': 3 };
 
-/** Something for each record, by room, table and key. */
+/** A map of values by actor, table and key. */
 export class Records<T> {
   readonly #rooms = new Map<string, Map<string, PassingMap<string, T>>>();
-  /** What was asked for last: writes of one table come together. */
+  /** The table used last, cached because writes to one table come together. */
   #last: { readonly room: string; readonly name: string; readonly table: PassingMap<string, T> } | null = null;
 
   table(room: string, name: string): PassingMap<string, T> {
@@ -53,21 +54,21 @@ export class Records<T> {
   }
 }
 
-/** What lies on the disk: it outlives every process that opens it, and one store at a time holds it. */
+/** The simulated disk, which outlives the processes that open it. Only one store at a time may have it open. */
 export class SimDisk {
   records: Records<StoredWrite> = new Records();
   sealed: Sealed[] = [];
-  /** Entries whose body is gone. */
+  /** Indexes of ledger entries whose body was erased. */
   erased: Set<number> = new Set();
   incarnation = 0;
   holder: SimStore | null = null;
-  /** The first part of a commit with the checksum of the whole. */
+  /** A torn write: the first part of a commit, with the checksum of the whole. */
   torn: { readonly commit: Commit; readonly incarnation: number; readonly sum: number } | null = null;
-  /** A record as it was before one of its bits changed. */
+  /** A record before (`sound`) and after (`spoilt`) one of its bits was flipped. */
   flipped: { readonly sound: StoredWrite; readonly spoilt: StoredWrite } | null = null;
-  /** Damage that an opening store has found so far. */
+  /** Counts of the damage detected on opening. */
   found: { torn: number; flipped: number } = { torn: 0, flipped: 0 };
-  /** So that a crash worse than what the store survives can lose its tail; null: no such crash comes, and what is written over is gone. */
+  /** All commits, so that a crash worse than the store survives can drop the latest. Null if no such crash is simulated. */
   log: { readonly commit: Commit; readonly incarnation: number }[] | null;
 
   constructor(keepsLog = true) {
@@ -87,13 +88,13 @@ export class SimDisk {
     }
   }
 
-  /** The power went while this commit was being written. */
+  /** Simulates a power failure while this commit is being written. */
   tear(commit: Commit, incarnation: number, random: Random): void {
     const writes = commit.writes.slice(0, random.below(commit.writes.length + 1));
     this.torn = { commit: { ...commit, writes }, incarnation, sum: sumOf(commit.writes) };
   }
 
-  /** One bit of one record changes. */
+  /** Flips one bit of one record. */
   flip(random: Random): void {
     const all = this.records.all();
     if (all.length === 0 || this.flipped !== null) return;
@@ -117,7 +118,7 @@ export class SimDisk {
     return records.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, query.limit);
   }
 
-  /** What a store does before it serves anything. Answers whether all that was durable is as it was written. */
+  /** Runs recovery: discards a torn commit and verifies checksums. Returns false if durable data is corrupt. */
   check(): boolean {
     if (this.torn !== null) {
       const { commit, incarnation, sum } = this.torn;
@@ -127,13 +128,14 @@ export class SimDisk {
     }
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
-    if (this.record(sound.room, sound.table, sound.key) !== spoilt || sumOf([spoilt]) === sumOf([sound])) this.flipped = null; // written over since
+    // The damaged record has been overwritten since.
+    if (this.record(sound.room, sound.table, sound.key) !== spoilt || sumOf([spoilt]) === sumOf([sound])) this.flipped = null;
     if (this.flipped === null) return true;
     this.found.flipped += 1;
     return false;
   }
 
-  /** Somebody puts back the record from a copy. */
+  /** Restores the damaged record, as if from a backup. */
   restore(): void {
     if (this.flipped !== null) {
       const { sound } = this.flipped;
@@ -142,7 +144,7 @@ export class SimDisk {
     this.flipped = null;
   }
 
-  /** Only the first `count` commits were ever really there. */
+  /** Discards all but the first `count` commits. */
   cut(count: number): void {
     this.flipped = null;
     this.torn = null;
@@ -165,9 +167,9 @@ export interface SimStoreOptions {
   readonly disk?: SimDisk;
   readonly survives?: Survives;
   readonly commitDelayMax?: () => Millis;
-  /** Share of commits that fail. */
+  /** Probability that a commit fails. */
   readonly commitFailed?: () => number;
-  /** Chances that a crash leaves a torn commit, and a flipped bit. */
+  /** Probabilities that a crash leaves a torn commit, and a flipped bit. */
   readonly torn?: () => number;
   readonly flip?: () => number;
 }
@@ -183,7 +185,7 @@ interface Sealed extends LedgerDraft {
   readonly incarnation: number;
 }
 
-const READ_MAX = 1000; // as the port says
+const READ_MAX = 1000; // the limit of the `Ledger` port
 
 export class SimStore implements Store, Ledger {
   readonly survives: Survives;
@@ -197,10 +199,10 @@ export class SimStore implements Store, Ledger {
   readonly #torn: () => number;
   readonly #flip: () => number;
   #open = false;
-  /** Why every commit fails until the store is opened again. */
+  /** Once set, every commit fails with this error until the store is reopened. */
   #failure: StoreError | null = null;
   #pending: Pending[] = [];
-  /** Grows with every open and crash; what was scheduled before is void. */
+  /** Incremented on every open and crash, which invalidates callbacks scheduled earlier. */
   #generation = 0;
   #sequence = 0;
   #durable = 0;
@@ -224,12 +226,12 @@ export class SimStore implements Store, Ledger {
     this.#flip = options.flip ?? (() => 0);
   }
 
-  /** Commits that were issued and not yet acknowledged. */
+  /** The number of commits issued but not yet acknowledged. */
   get pending(): number {
     return this.#pending.length;
   }
 
-  /** Sequence of the last commit of this incarnation that is on disk. */
+  /** The sequence number of this incarnation's last durable commit. */
   get durable(): number {
     return this.#durable;
   }
@@ -238,13 +240,13 @@ export class SimStore implements Store, Ledger {
     return this.#disk.incarnation;
   }
 
-  /** What is on disk under this key. */
+  /** Returns the durable value of a record, or null. */
   record(room: string, table: string, key: string): string | null {
     return this.#disk.record(room, table, key)?.value ?? null;
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
-    this.#lose(); // opened again by a host that gave up on what it had issued
+    this.#lose(); // a host that reopens its store has abandoned its pending commits
     const generation = this.#generation;
     this.#timeline.after(1, () => {
       if (generation !== this.#generation) return;
@@ -267,7 +269,7 @@ export class SimStore implements Store, Ledger {
     });
   }
 
-  /** Answers with the oldest state that the port allows, after a delay, so that callers meet stale answers. */
+  /** Answers after a delay with the oldest state that the port allows, so that callers are tested against stale reads. */
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     const generation = this.#generation;
     const error = this.#open ? this.#failure : new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
@@ -289,7 +291,7 @@ export class SimStore implements Store, Ledger {
   }
 
   close(done: () => void): void {
-    // What was issued is finished first, as a real store does.
+    // Finish the pending commits first, as a real store does.
     while (this.#pending.length > 0) this.#settle();
     this.#open = false;
     if (this.#disk.holder === this) this.#disk.holder = null;
@@ -305,7 +307,7 @@ export class SimStore implements Store, Ledger {
     this.#timeline.after(0, () => done(null, entries));
   }
 
-  /** The process died, or worse. Callbacks of its time never come; what was acknowledged stays unless `kind` exceeds `survives`. */
+  /** Simulates a crash. Pending callbacks never fire. Acknowledged commits survive unless `kind` is worse than `survives`. */
   crash(kind: CrashKind = 'process-kill'): void {
     this.#lose(this.#torn());
     const flip = this.#flip();
@@ -322,13 +324,13 @@ export class SimStore implements Store, Ledger {
     this.#range = new MerkleRange(sha256);
   }
 
-  /** The whole log that is durable now. */
+  /** Returns all durable ledger entries. */
   entries(): readonly LedgerEntry[] {
     this.#hash();
     return this.#hashed.map((entry) => (this.#disk.erased.has(entry.index) ? { ...entry, body: null } : entry));
   }
 
-  /** What is durable now, sorted as `open` hands it out. */
+  /** Returns all durable records, sorted as `open` returns them. */
   records(): readonly StoredWrite[] {
     return this.#disk.records.all().toSorted((a, b) => order(a.room, b.room) || order(a.table, b.table) || order(a.key, b.key));
   }
@@ -344,12 +346,12 @@ export class SimStore implements Store, Ledger {
     done(this.#failure, commit.sequence);
   }
 
-  /** Puts back what a changed bit spoilt. */
+  /** Restores a record damaged by a bit flip. */
   restore(): void {
     this.#disk.restore();
   }
 
-  /** Of what was issued and not acknowledged, some prefix reached the disk, and perhaps half of what came next. */
+  /** Drops the pending commits, after applying a random prefix of them and possibly tearing the next one. */
   #lose(torn = 0): void {
     const reached = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
     for (const { commit, incarnation } of this.#pending.slice(0, reached)) this.#disk.apply(commit, incarnation);
@@ -384,7 +386,7 @@ export class SimStore implements Store, Ledger {
   }
 }
 
-/** FNV-1a over everything a write says: one changed bit always shows. */
+/** FNV-1a over all fields of the writes, which always detects a single flipped bit. */
 function sumOf(writes: readonly RecordWrite[]): number {
   let sum = 0x811c9dc5;
   for (const { room, table, key, version, value } of writes) {

@@ -1,15 +1,14 @@
 /**
- * Virtual time. Events lie in buckets of one millisecond, first in first out inside a bucket, so that their total order is
- * (time, insertion) without a comparator that could get a tie wrong. Nothing here knows what an event means.
+ * The event queue for virtual time. Events are kept in one-millisecond FIFO buckets, so they run in order of time and then of
+ * insertion, without a comparator that could break ties wrongly.
  *
- *   now ─▶ |ring of 8,192 buckets, one bit each: the next full one is found by counting zeros| later: a heap of distinct times
- *
- * An event is a slot in parallel arrays, linked into its bucket and reused through a free list: posting one allocates nothing.
- * What lies beyond the ring enters it as soon as the ring reaches there, before anything can be posted behind it.
+ * The near future is a ring of 8,192 buckets, with a bitmap for finding the next non-empty one. Later events wait in a heap of
+ * distinct times, and move into the ring as soon as it reaches them, before any other event can be added to their bucket. An
+ * event is a slot in parallel arrays, reused through a free list, so posting one allocates nothing.
  */
 import { assert, type Millis } from '../../core/kernel/index.ts';
 
-/** An event that was asked for and may still be called off. */
+/** A scheduled event that can still be cancelled. */
 export interface Scheduled {
   cancel(): void;
 }
@@ -21,7 +20,7 @@ interface Later {
   tail: number;
 }
 
-const RING = 8192; // eight seconds: heartbeats, retries and leases of a fleet stay inside
+const RING = 8192; // about eight seconds, which covers a fleet's heartbeats, retries and leases
 const MASK = RING - 1;
 const SLOTS_AT_FIRST = 256;
 
@@ -30,24 +29,24 @@ export class Timeline {
   #pending = 0;
   readonly #heads = new Int32Array(RING).fill(-1);
   readonly #tails = new Int32Array(RING);
-  /** One bit for each bucket that holds something. */
+  /** One bit for each non-empty bucket. */
   readonly #full = new Int32Array(RING / 32);
   #next = new Int32Array(SLOTS_AT_FIRST);
-  /** Grows when a slot is given back, so that a late `cancel` cannot hit its next owner. */
+  /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
   #turns = new Int32Array(SLOTS_AT_FIRST);
   readonly #runs: (Run | null)[] = [];
   readonly #arguments: unknown[] = [];
   #slots = 0;
   #free = -1;
   readonly #later = new Map<Millis, Later>();
-  /** Binary heap of the times in `#later`: all distinct, so no order among equals is ever needed. */
+  /** A binary heap of the times in `#later`. They are distinct, so ties cannot occur. */
   readonly #laterTimes: Millis[] = [];
 
   get now(): Millis {
     return this.#now;
   }
 
-  /** Events that will still run. */
+  /** The number of events still to run. */
   get pending(): number {
     return this.#pending;
   }
@@ -61,12 +60,12 @@ export class Timeline {
     return this.at(this.#now + delay, run);
   }
 
-  /** An event that nobody will call off: no closure, no handle. */
+  /** Schedules an event that cannot be cancelled, which saves a closure and a handle. */
   post<T>(time: Millis, run: (argument: T) => void, argument: T): void {
     this.#post(time, run, argument);
   }
 
-  /** Of `Handle` alone. */
+  /** Cancels an event. Only for use by `Handle`. */
   callOff(slot: number, turn: number): void {
     if (this.#turns[slot] !== turn || this.#runs[slot] === null) return;
     this.#runs[slot] = null;
@@ -74,7 +73,7 @@ export class Timeline {
     this.#pending -= 1;
   }
 
-  /** Runs the next event unless it lies after `until`; answers whether there was one. */
+  /** Runs the next event unless it is due after `until`. Returns whether one ran. */
   step(until: Millis): boolean {
     for (;;) {
       const time = this.#nextTime();
@@ -99,7 +98,7 @@ export class Timeline {
     }
   }
 
-  /** Lets time pass when nothing happens until then. */
+  /** Advances the clock to `time`. No event may be due before it. */
   idleUntil(time: Millis): void {
     const next = this.#nextTime();
     assert(next < 0 || next >= time, `events lie before ${time} ms`);
@@ -147,7 +146,7 @@ export class Timeline {
     this.#tails[bucket] = tail;
   }
 
-  /** The time of the first bucket that holds something, or -1. */
+  /** Returns the time of the next event, or -1. */
   #nextTime(): Millis {
     const start = this.#now & MASK;
     const first = start >> 5;
@@ -162,7 +161,7 @@ export class Timeline {
     return this.#laterTimes[0] ?? -1;
   }
 
-  /** Time moves on, and what the ring can hold now enters it. */
+  /** Advances the clock, and moves events that are now within range from the heap into the ring. */
   #reach(time: Millis): void {
     this.#now = time;
     const heap = this.#laterTimes;

@@ -1,7 +1,7 @@
 /**
- * The ledgers of a run, judged at its end: every byte of every host's Merkle log recomputed, held against checkpoints that the
- * host signed when the storm ended and at the very end, with proofs between them, and against what the world saw begin.
- * It trusts nothing that the store computed; the hash is the real one, whoever signs.
+ * Verifies a simulated host's ledger at the end of a run. It recomputes the whole Merkle log, and compares it with checkpoints
+ * signed when the faults stopped and at the end, including the proofs between them. It also checks that every activity seen to
+ * start has a ledger entry. It trusts nothing that the store computed, and always uses real SHA-256.
  */
 import { concat, equalBytes, fromUtf8, sha256, utf8 } from '../../../core/kernel/index.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
@@ -24,9 +24,9 @@ export class LedgerWatch {
   readonly #realmHash: Uint8Array;
   readonly #origin: string;
   readonly #keys: KeyPair;
-  /** Signed statements about the log, each of a later state than the one before. */
+  /** Signed checkpoints, oldest first. */
   readonly #notes: string[] = [];
-  /** Keys and fences of what the world saw begin. */
+  /** The key and fencing token of every activity seen to start. */
   readonly #began = new Set<string>();
 
   constructor(crypto: Crypto, realm: string, host: string) {
@@ -41,7 +41,7 @@ export class LedgerWatch {
     this.#began.add(`${key} ${fence}`);
   }
 
-  /** The host says what its log is now. */
+  /** Signs a checkpoint of the ledger's current state, as the host would. */
   sign(entries: readonly LedgerEntry[]): void {
     const range = new MerkleRange(sha256);
     for (const { leaf } of entries) range.append(leaf);
@@ -51,7 +51,7 @@ export class LedgerWatch {
     this.#notes.push(signNote(text, signer, sha256));
   }
 
-  /** The first thing that is wrong with it, or null. */
+  /** Returns the first problem with the ledger, or null. */
   judge(entries: readonly LedgerEntry[]): string | null {
     const signed: Checkpoint[] = [];
     for (const note of this.#notes) {
@@ -98,7 +98,9 @@ function wrongNodes({ leaf, nodes }: LedgerEntry, range: MerkleRange): string | 
   return equalBytes(concat(...range.append(leaf)), nodes) ? null : 'its inner nodes are not those of its leaves';
 }
 
-/** What somebody who has only checkpoints could be shown: each continues the one before, and an entry is in the last. */
+/**
+ * Checks the proofs an auditor would ask for: that each checkpoint extends the previous one, and that the last includes an entry.
+ */
 function proofs(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
   const read = ledgerNodes((index) => entries[index]!);
   for (const [n, { size, root }] of signed.entries()) {

@@ -1,36 +1,36 @@
 /**
- * What one run of the small fleet is: its size, its work and everything that goes wrong, all drawn from the seed. Rates are drawn
- * too, and each class of faults is often absent: a fixed mild rate finds some bugs an order of magnitude more slowly. What happens
- * at a moment (a cut, a crash, a clock that is set) is drawn first, as a list, so that a mask over it is enough to leave one out.
- * Nothing exceeds what the ports promise: two clocks differ by less than the accepted skew, and a cut ends.
+ * Draws the parameters of one run of the reference fleet from a seed: its size, its workload and its faults. Fault rates are
+ * drawn too, and each class of fault is often absent, because a fixed mild rate finds some bugs ten times more slowly. Incidents
+ * (a partition, a crash, a clock step) are drawn up front as a list, so that one can be left out without changing the others. No
+ * fault breaks the guarantees of the ports: clocks stay within the accepted skew, and every partition ends.
  */
 import { type Millis, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { type Faults, NO_FAULTS } from '../faults.ts';
 
-/** What can be left out of a run by name. */
+/** The classes of faults that can be disabled by name. */
 export const FAULT_CLASSES = ['crash', 'disk', 'network', 'partition', 'clog', 'clock', 'halt', 'activity', 'delay'] as const;
 export type FaultClass = (typeof FAULT_CLASSES)[number];
 
 export type Incident = { readonly at: Millis } & (
   | { readonly kind: 'partition'; readonly hosts: readonly number[]; readonly oneWay: boolean; readonly lasts: Millis }
-  /** Links stop one after another and come back in another order. */
+  /** Links stall one after another and recover in a different order. */
   | { readonly kind: 'clog'; readonly links: readonly (readonly [number, number])[]; readonly lasts: Millis }
   | { readonly kind: 'crash'; readonly host: number; readonly power: boolean }
   | { readonly kind: 'clock'; readonly host: number; readonly by: Millis }
-  /** Somebody halts that host, or with -1 all of them, and lets them go on. */
+  /** Halts that host, or all hosts if `host` is -1, and later resumes. */
   | { readonly kind: 'halt'; readonly host: number; readonly lasts: Millis }
 );
 
-/** What a caller may ask for; everything else the seed draws. */
+/** The parameters that a caller can set. The rest are drawn from the seed. `storm` is how long faults are injected. */
 export interface FleetRequest {
   readonly seed: string;
   readonly hosts?: number;
   readonly agents?: number;
   readonly storm?: Millis;
   readonly without?: readonly FaultClass[];
-  /** Indexes of the incidents that happen; default: all. */
+  /** Indexes of the incidents to inject. Default: all. */
   readonly only?: readonly number[];
-  /** Whether messages travel as signed frames of the real codec; default: one seed in a hundred. */
+  /** Whether messages use the real wire codec with signed frames. Default: for one seed in a hundred. */
   readonly codec?: boolean;
 }
 
@@ -44,16 +44,16 @@ export interface FleetOptions {
   readonly codec: boolean;
   readonly tasks: number;
   readonly adds: number;
-  /** Operations of each caller on registers, and writes to each cell of the board. */
+  /** Register operations per client. `writes` is the number of writes per cell of the board. */
   readonly operations: number;
   readonly writes: number;
   readonly entries: number;
   readonly lease: Millis;
   readonly beatEvery: Millis;
-  /** Longest time that an agent needs; more than a lease lasts, sometimes. */
+  /** The longest time that a task takes, which sometimes exceeds its lease. */
   readonly workMax: Millis;
   readonly riskyShare: number;
-  /** From the first on the policy denies what is risky, from the second on it allows it again. */
+  /** The start and end of the window in which the policy denies risky work. */
   readonly denied: readonly [Millis, Millis];
   readonly clocks: readonly { readonly offset: Millis; readonly ppm: number }[];
   readonly faults: Faults;
@@ -61,9 +61,9 @@ export interface FleetOptions {
 }
 
 export const HOSTS_MAX = 32;
-export const AGENTS_MAX = 100_000; // rows; beyond it a heartbeat takes longer than an input may
-const STORM: Millis = 36_000; // with the quiet after it a run lasts 40 s on average
-const CLOCK_OFF_MAX: Millis = 450; // twice that on each side of a pair stays below the accepted skew of 2 s
+export const AGENTS_MAX = 100_000; // with more agents, a heartbeat would exceed the time limit of one input
+const STORM: Millis = 36_000; // with the settling time, a run lasts 40 s of virtual time on average
+const CLOCK_OFF_MAX: Millis = 450; // even doubled on both clocks, this stays below the accepted skew of 2 s
 
 export function drawFleet(request: FleetRequest): FleetOptions {
   const random = seededRandom(request.seed).stream('fleet');
@@ -74,7 +74,7 @@ export function drawFleet(request: FleetRequest): FleetOptions {
   const without = request.without ?? [];
   const work = random.stream('work');
   const oneOf = <T>(from: Random, ...choices: readonly T[]): T => choices[from.below(choices.length)]!;
-  // Work follows the length of the storm and the size of the fleet, so that a shorter run is a smaller one.
+  // Scale the workload with the fault phase and the fleet size, so that shrinking either gives a smaller run.
   const scale = (storm / STORM) * Math.min(1, agents / 300);
   const count = (least: number, most: number): number => Math.max(1, Math.round((least + work.below(most - least + 1)) * scale));
   const denyFrom = work.below(storm * 2);

@@ -1,6 +1,6 @@
 /**
- * What became of the payments, told by what hosts committed: paid, on their way, or among a host's dead letters, from where an
- * operator hands them in again: a few times what the policy denies, everything else until it is through.
+ * Tracks the reference fleet's payments from what the hosts commit. A payment is paid, in flight, or a dead letter. The simulated
+ * operator retries dead letters: a few times if the policy denied them, and otherwise until they succeed.
  */
 import { host as own } from '../../../core/contracts/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
@@ -15,7 +15,7 @@ interface Letter {
 
 export class Payments {
   readonly #paid = new Set<string>();
-  /** By host and key. */
+  /** Dead letters by host and key. */
   readonly #letters: readonly Map<string, Letter>[];
   readonly #retries = new Map<string, number>();
 
@@ -33,7 +33,7 @@ export class Payments {
     }
   }
 
-  /** Paid, or given up because nobody is left who would ask again. */
+  /** Whether the task's payment was made, or was denied and has no retries left. */
   over(task: string): boolean {
     return (
       this.#paid.has(task) ||

@@ -1,6 +1,6 @@
 /**
- * Makes a failing run of the small fleet smaller while it still fails in the same way: a shorter storm, fewer classes of faults,
- * fewer agents, single incidents left out. Greedy and bounded; what it returns has been run and has failed.
+ * Shrinks a failing run of the reference fleet while the same checker still fails. It tries a shorter fault phase, fewer classes
+ * of faults, fewer agents and fewer incidents. The search is greedy and bounded, and the result is a run that actually failed.
  */
 import type { SimulationResult } from '../simulation.ts';
 import { drawFleet, FAULT_CLASSES, type FleetRequest } from './options.ts';
@@ -8,11 +8,11 @@ import { drawFleet, FAULT_CLASSES, type FleetRequest } from './options.ts';
 export interface Shrunk {
   readonly request: FleetRequest;
   readonly result: SimulationResult;
-  /** Runs that it took. */
+  /** The number of runs tried. */
   readonly runs: number;
 }
 
-const RUNS_MAX = 100; // some seconds
+const RUNS_MAX = 100; // takes a few seconds
 const STORM_MIN = 200;
 
 export function shrinkFleet(
@@ -23,7 +23,7 @@ export function shrinkFleet(
   const checker = failed.violations[0]?.checker;
   let best = { request, result: failed };
   let runs = 0;
-  /** Takes the smaller one if it fails as well. */
+  /** Runs the smaller request, and keeps it if it fails in the same way. */
   const tries = (smaller: FleetRequest): boolean => {
     if (runs >= RUNS_MAX) return false;
     runs += 1;
@@ -57,7 +57,7 @@ export function shrinkFleet(
   return { ...best, runs };
 }
 
-/** What to type to see it again. */
+/** Returns the command line that reproduces a run. */
 export function commandOf({ seed, hosts, agents, storm, without, only, codec }: FleetRequest): string {
   const words = ['skein simulate', `--seed ${seed}`];
   if (hosts !== undefined) words.push(`--hosts ${hosts}`);

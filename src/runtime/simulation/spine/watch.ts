@@ -1,6 +1,6 @@
 /**
- * The checkers that look while it happens, at the two borders of a host: between a room and its host, and between the host and the
- * world. They know nothing of how a host works inside; they remember what they saw and compare.
+ * The reference fleet's online checkers. They observe two boundaries, between an actor and its host and between the host and its
+ * ports, and report invariant violations as they happen. They treat the host as a black box.
  */
 import { type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import type { Effects, Halt, HaltRecord, Room, RoomInput } from '../../../core/ports/index.ts';
@@ -11,7 +11,7 @@ import { Pay, type Payment, type Progress, Step } from './contracts.ts';
 import type { DiskWatch } from './disk-watch.ts';
 import type { LedgerWatch } from './log.ts';
 
-/** What each checker finds wrong. */
+/** The violation that each checker detects. */
 export const CHECKERS = {
   acknowledged: 'an acknowledged write was lost',
   twice: 'a message with one idempotency key was applied more than once, or never',
@@ -32,15 +32,15 @@ export type Checker = keyof typeof CHECKERS;
 
 export type Report = (checker: Checker, detail: string) => void;
 
-/** Something that gate and halt decide about is happening now. */
+/** Called when an effect that is subject to the policy gate and halts takes place. */
 export type Risky = (what: string, deed: { readonly risky: boolean }) => void;
 
-/** A room of one incarnation with its checks around it. `now` is its host's clock. */
+/** Wraps one incarnation of an actor in checks of its timers, results and stream order. `now` is its host's clock. */
 export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: Report): Room {
   const armed = new PassingMap<string, Millis>();
   const taken = new Map<string, number>();
   let step: Progress | null = null;
-  // A host gives a room the same effects each time.
+  // A host passes an actor the same `Effects` object each time, so the wrapper is cached.
   let given: Effects | null = null;
   let watched: Effects | null = null;
   const around = (out: Effects): Effects => {
@@ -93,16 +93,16 @@ export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: R
   };
 }
 
-/** What is kept about one host beyond its lives. */
+/** The checkers' state for one host, which survives its restarts. */
 export interface HostWatch {
   readonly disk: DiskWatch;
-  /** Only where ledgers are judged. */
+  /** Null unless this run verifies ledgers. */
   readonly ledger: LedgerWatch | null;
-  /** What it was told, by scope. */
+  /** The latest halt order that the host has received, by scope. */
   readonly halts: Map<string, HaltRecord>;
 }
 
-/** The world's side of a host's ports. */
+/** Wraps a host's ports in checks of durability, and records the halts and activity starts that pass through them. */
 export function watchPorts(
   ports: SimPorts,
   store: SimStore,
@@ -132,7 +132,7 @@ export function watchPorts(
     bus: {
       ...ports.bus,
       send: (envelope) => {
-        // What an earlier incarnation said was read from disk.
+        // A message from an earlier incarnation was read from disk, so it is durable. Id digits 12 to 19 are the incarnation.
         const early = envelope.dependsOn > store.durable;
         if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation)
           report('durable-first', `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`);
