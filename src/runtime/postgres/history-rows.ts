@@ -1,4 +1,7 @@
-/** Reads the logical hosts of a fleet, and their ledger and journal rows in order, in bounded memory. */
+/**
+ * Reads a fleet's logical hosts (one per partition) from PostgreSQL, and streams their ledger and journal rows in order, in
+ * bounded memory.
+ */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
@@ -9,21 +12,21 @@ const PAGE_BYTES = 2 * 2 ** 20;
 const [FIRST_ROWS, ROWS_MAX] = [16, 500];
 
 export interface CipherSource {
-  /** Null if the fleet is not encrypted. Rejects if this process lacks the key. */
+  /** Resolves with null if the fleet is not encrypted. Rejects if this process lacks the key. */
   cipher(): Promise<StoreCipher | null>;
 }
 
 export interface StoredHost {
-  /** Of its row. */
+  /** The id of its row in `skein.host`. */
   readonly id: number;
   readonly realm: string;
   readonly host: string;
   readonly name: string;
-  /** Needed for everything but hashes and proofs, which cover the stored bytes. */
+  /** Needed to read content. Hashes and proofs do not need it, because they cover the stored bytes. */
   readonly cipher?: StoreCipher | null;
 }
 
-/** The last commit of a host, and its newest checkpoint. */
+/** A host's ledger length and root as of its last commit, and its newest signed checkpoint (`note`). */
 export interface LedgerHead extends StoredHost {
   readonly length: number;
   readonly root: Uint8Array;
@@ -31,9 +34,9 @@ export interface LedgerHead extends StoredHost {
   readonly note: string | null;
 }
 
-/** An incarnation and a commit sequence; in the ledger, 0 and an index. */
+/** A position in a log. In the journal it is an incarnation and a commit sequence, and in the ledger 0 and an entry's index. */
 export type Place = readonly [number, number];
-/** The rows after one place, up to and including another. */
+/** The rows after one position, up to and including another. */
 export interface Span {
   readonly after: Place;
   readonly last: Place;
@@ -44,16 +47,16 @@ const HEADS = `
   SELECT id, realm, host, name, ledger_length::float8 AS length, ledger_root AS root, holder IS NOT NULL AS "isOpen",
     (SELECT note FROM skein.ledger_checkpoint c WHERE c.host = h.id ORDER BY size DESC LIMIT 1) AS note
   FROM skein.host h`;
-/** The hosts of the realm `$1` that are partitions of the fleet `$2`. */
+/** An SQL condition that selects the hosts of realm `$1` that are partitions of fleet `$2`. */
 export const OF_FLEET: string = "realm = $1 AND split_part(name, '/', 1) = $2";
 export const FLEET_REALM: string = 'flow';
 
-/** The partitions that were ever opened, in the order of their numbers. */
+/** Returns the ledger head of every partition that was ever opened, ordered by partition number. */
 export function fleetHeads(from: Queryable, fleet: string): Promise<LedgerHead[]> {
   return from.query<LedgerHead>(`${HEADS} WHERE ${OF_FLEET} ORDER BY length(name), name`, [FLEET_REALM, fleet]);
 }
 
-/** The same, for reading what their entries and inputs say. */
+/** Like `fleetHeads`, but attaches the cipher needed to read the content of entries and inputs. */
 export async function readableHeads(from: Queryable, fleet: string, source: CipherSource | null): Promise<LedgerHead[]> {
   const cipher = (await source?.cipher()) ?? null;
   await cipher?.refresh();
@@ -72,12 +75,12 @@ export async function headOf(from: Queryable, { id }: StoredHost): Promise<Ledge
   return (await from.query<LedgerHead>(`${HEADS} WHERE id = $1`, [id]))[0] ?? null;
 }
 
-/** As `skein verify` prints it. */
+/** Returns a ledger's name as `skein verify` prints it. */
 export function ledgerName({ realm, name }: Pick<StoredHost, 'realm' | 'name'>): string {
   return `host/${realm}/${name}`;
 }
 
-/** Runs `read` on one snapshot. It locks no rows, so it may outlast the pool's limit for idle transactions. */
+/** Runs `read` on one snapshot. It locks no rows, so it is exempt from the timeout for idle transactions. */
 export function inSnapshot<T>(database: Database, read: (snapshot: Queryable) => Promise<T>): Promise<T> {
   return database.transaction(async (snapshot) => {
     await snapshot.query(
@@ -89,7 +92,9 @@ export function inSnapshot<T>(database: Database, read: (snapshot: Queryable) =>
 
 let cursors = 0;
 
-/** Inside a transaction: the rows of a query, in pages that are sized by the bytes of the page before. */
+/**
+ * Streams a query's rows through a cursor, inside a transaction. Each page's row count adapts to the size of the previous page.
+ */
 export async function* rowsOf<Row extends object>(
   within: Queryable,
   text: string,
@@ -111,7 +116,7 @@ export type EntryRow = Pick<StoredEntry, 'index' | 'header' | 'bodyHash' | 'body
 export const ENTRIES: string =
   'SELECT e.index::float8 AS index, header, body_hash AS "bodyHash", body, leaf, nodes FROM skein.ledger_entry e WHERE host = $1';
 
-/** A pruned entry has an empty header and no body. */
+/** Converts a row to a ledger entry. A pruned entry has an empty header and no body. */
 export function storedEntry({ realm, host }: StoredHost, row: EntryRow): StoredEntry {
   const isPruned = row.header.length === 0 && row.body === null;
   return { ...row, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };
@@ -122,7 +127,7 @@ export async function* entriesIn(within: Queryable, host: StoredHost, { after, l
   for await (const row of rowsOf<EntryRow>(within, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
 }
 
-/** The inputs are decrypted, the values of the writes are not. */
+/** Streams journal rows. The inputs are decrypted, but the values of the writes are not. */
 export async function* journalIn(within: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<JournalRow> {
   const query = `
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j

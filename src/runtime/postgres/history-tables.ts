@@ -1,17 +1,20 @@
-/** The tables beside the store's that hold checkpoints, public keys, the index of the history, and the progress of pruning. */
+/**
+ * The PostgreSQL schema for history: checkpoints, public keys, the history index, pruning progress and the message search index.
+ */
 import type { Database } from './database.ts';
 import { migrate } from './migrate.ts';
 import { migrateStore } from './store-tables.ts';
 import { VIEWS } from './views.ts';
 
-/** The condition for entries of the kind `erasure`, as the partial index spells it. */
+/** The condition for entries of kind `erasure`. Queries must use this exact text to match the partial index. */
 export const IS_ERASURE: string = String.raw`substring(header FROM 2 FOR 1) = '\x0c'::bytea`;
 
 /**
- * `history_block`: the hashes of the keys that a run of rows mentions. `log` is 0 for the ledger and 1 for the journal. The run lies
- * after the position `after` and includes `last`; a position is an incarnation and a sequence, or 0 and an entry's index.
- * `history_pruning`: the last recorded pruning that was carried out. No entry below `settled` can be pruned any more.
- * `history_import`: the state of the embedded store from which a host was copied.
+ * - `history_block`: the hashes of the keys that a range of rows mentions. `log` is 0 for the ledger and 1 for the journal. The
+ * range starts after the position `after` and includes `last`. A position is an incarnation and a sequence, or 0 and an entry's
+ * index.
+ * - `history_pruning`: the last recorded pruning that was applied. Nothing remains to be pruned below the entry `settled`.
+ * - `history_import`: the state of the embedded store from which a host was copied.
  */
 const STEPS = [
   `CREATE TABLE skein.ledger_key (host integer NOT NULL, key text NOT NULL, PRIMARY KEY (host, key));
@@ -31,7 +34,7 @@ const STEPS = [
   ${VIEWS}`,
 ];
 
-/** The message index. It has a version of its own, so that nodes of the previous release can still open the history. */
+/** The message search index. It is versioned separately, so that nodes of the previous release can still open the history. */
 const SEARCH_STEPS = [
   `CREATE TABLE skein.search_head (
     host integer PRIMARY KEY, revision bigint NOT NULL, at bigint NOT NULL, pruned bigint NOT NULL, state text

@@ -1,4 +1,4 @@
-/** The `History` port for a logical host in PostgreSQL. Each call reads one snapshot, and needs no lease. */
+/** The `History` port for a host stored in PostgreSQL. Each call reads one snapshot, so the caller need not own the host. */
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { commitsOf } from '../embedded/store/history.ts';

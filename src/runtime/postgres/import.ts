@@ -1,4 +1,4 @@
-/** Copies an embedded store with its blobs into PostgreSQL, in one transaction that commits only if the copy matches. */
+/** Copies an embedded SQLite store and its blobs into PostgreSQL, in one transaction that commits only if the copy verifies. */
 import { createHash, hash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ const [BATCH_ROWS, BATCH_BYTES] = [2000, 4 * 2 ** 20];
 type Cell = number | string | Uint8Array | null;
 interface Table {
   readonly name: string;
-  /** After `host`. */
+  /** The columns that follow `host`. */
   readonly columns: Readonly<Record<string, 'bigint' | 'text' | 'bytea'>>;
   readonly rows: Iterable<readonly Cell[]>;
 }
@@ -33,19 +33,21 @@ export interface ImportedStore {
   readonly blobs: number;
 }
 
-/** Identifies the state of an embedded store. */
+/** Returns a string that identifies the current state of an embedded store. */
 export function sourceOf({ incarnation, commit_sequence: sequence, ledger_root: root }: HostRow): string {
   return `${incarnation}/${sequence}/${hex(root)}`;
 }
 
-/** No process may write to the store at `path` meanwhile. Fails if the host exists. `name` is also the owner of the blobs. */
+/**
+ * No process may write to the store at `path` during the import. Fails if the host already exists. `name` also owns the blobs.
+ */
 export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
   if (isEncrypted(dirname(path)))
     throw new StoreError('failed', `${path} is encrypted, and its copy would not be: it cannot be moved to a cluster`);
   const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
   try {
     return await database.transaction(async (transaction) => {
-      // It locks only rows that it creates.
+      // Disabling the timeout is safe, because the import locks only rows that it creates.
       await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0');
       const host = await createHost(transaction, source, name);
       const counts = new Map<string, number>();
@@ -109,7 +111,7 @@ function* tablesOf(source: DatabaseSync, path: string): Generator<Table> {
   yield { name: 'ledger_key', columns: { key: 'text' }, rows: [...keys].filter((key) => key !== '').map((key) => [key]) };
 }
 
-/** Each dropped block of the window has left a note for its incarnation, and the last one counts. */
+/** Every dropped journal block left a marker row for its incarnation. Only the last marker of each incarnation is copied. */
 function* journalCells(source: DatabaseSync): Generator<Cell[]> {
   const notes = new Map<number, Cell[]>();
   for (const { incarnation, sequence, class: kind, inputs, writes } of journalRows(source)) {
@@ -128,7 +130,7 @@ function fail(error: Error): never {
   throw error;
 }
 
-/** Inserts the rows, reads them back and compares. Returns their number. */
+/** Inserts the rows, then reads them back and compares. Returns their number. */
 async function copyTable(transaction: Queryable, { id }: StoredHost, { name, columns, rows }: Table): Promise<number> {
   const [names, types] = [Object.keys(columns).join(', '), Object.values(columns)];
   const insert = `INSERT INTO skein.${name} (host, ${names})
@@ -158,7 +160,7 @@ async function copyTable(transaction: Queryable, { id }: StoredHost, { name, col
   return count;
 }
 
-/** A number, so that the sum over a table does not depend on the order of its rows. */
+/** Returns a row's hash as a number, so that the sum over a table does not depend on row order. */
 function digestOf(row: readonly Cell[]): bigint {
   const digest = createHash('sha256');
   for (const cell of row) {
@@ -170,7 +172,7 @@ function digestOf(row: readonly Cell[]): bigint {
 
 async function copyBlobs(transaction: Queryable, directory: string, owner: string): Promise<void> {
   for (const file of existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : []) {
-    // A sweep that was killed may have left a blob under the second name.
+    // An interrupted garbage collection may have left a blob with the suffix `.pruned.new`.
     const [, head, tail] = /^([0-9a-f]{2})\/([0-9a-f]{62})(?:\.pruned\.new)?$/.exec(file) ?? [];
     if (head === undefined) continue;
     const content = readFileSync(join(directory, file));

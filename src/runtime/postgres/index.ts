@@ -1,4 +1,4 @@
-/** The ports on PostgreSQL. The optional package `pg` is loaded by `Database.open`. */
+/** The storage ports implemented on PostgreSQL. The optional package `pg` is loaded by `Database.open`. */
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { migrate } from './migrate.ts';

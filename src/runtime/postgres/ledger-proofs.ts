@@ -1,4 +1,6 @@
-/** Signed checkpoints of a ledger in PostgreSQL, and the proofs that connect entries and checkpoints, in O(log n) rows each. */
+/**
+ * Signed checkpoints of a ledger in PostgreSQL, and its Merkle inclusion and consistency proofs, which read O(log n) rows each.
+ */
 import { equalBytes, hex, InvariantError } from '../../core/kernel/index.ts';
 import type { Checkpoint, LedgerPlace, NoteKey, NoteSigner, OpenedNote } from '../../core/protocol/index.ts';
 import { checkpointText, noteKey, openNote, signNote } from '../../core/protocol/checkpoint.ts';
@@ -21,13 +23,13 @@ export function originOf({ realm, host }: StoredHost): string {
   return ledgerOrigin(realm, host);
 }
 
-/** The public keys of all nodes that have signed this ledger. */
+/** Returns the public keys of all nodes that have signed this ledger. */
 export async function recordedKeys(from: Queryable, { id }: StoredHost): Promise<readonly NoteKey[]> {
   const rows = await from.query<{ key: string }>('SELECT key FROM skein.ledger_key WHERE host = $1', [id]);
   return readKeys(rows.map(({ key }) => key).join('\n'));
 }
 
-/** Accepts only a checkpoint of this ledger. */
+/** Verifies a signed checkpoint, and that it belongs to this ledger. */
 export function openCheckpoint(note: string, host: StoredHost, keys: readonly NoteKey[]): OpenedNote {
   const opened = openNote(note, keys, verifySignature, sha256);
   if (!opened.ok || opened.checkpoint.origin === originOf(host)) return opened;
@@ -35,8 +37,8 @@ export function openCheckpoint(note: string, host: StoredHost, keys: readonly No
 }
 
 /**
- * Signs the head, and stores the note with its key. The last checkpoint of every `CHECKPOINT_EVERY` entries is kept. The note has no
- * time, because the clocks of two owners do not order their checkpoints.
+ * Signs a checkpoint of the head and stores it with its public key. Only the last checkpoint in every `CHECKPOINT_EVERY` entries
+ * is kept. It has no timestamp, because the clocks of successive owners cannot order their checkpoints.
  */
 export async function signHead(database: Queryable, head: LedgerHead, signer: NoteSigner): Promise<string> {
   const note = signNote(checkpointText({ origin: originOf(head), size: head.length, root: head.root }), signer, sha256);
@@ -49,7 +51,7 @@ export async function signHead(database: Queryable, head: LedgerHead, signer: No
   return note;
 }
 
-/** The proof that `later` continues `earlier`; null if it does not. */
+/** Returns the consistency proof that `later` extends `earlier`, or null if it does not. */
 export async function continuation(
   from: Queryable,
   host: StoredHost,
@@ -63,7 +65,9 @@ export async function continuation(
   return path !== null && checkConsistency({ ...claim, path }, sha256).ok ? path : null;
 }
 
-/** One sentence for each problem. Entries that no checkpoint covers yet are checked against the root of the last commit. */
+/**
+ * Returns a description of each problem. Entries that no checkpoint covers yet are checked against the root of the last commit.
+ */
 export async function checkEntries(from: Queryable, head: LedgerHead, indexes: readonly number[]): Promise<readonly string[]> {
   const opened = head.note === null ? null : openCheckpoint(head.note, head, await recordedKeys(from, head));
   if (opened?.ok === false) return [`the newest checkpoint: ${opened.detail}`];
@@ -87,7 +91,7 @@ export async function checkEntries(from: Queryable, head: LedgerHead, indexes: r
   return problems;
 }
 
-/** Null if the entry, or a node of its path, does not exist. */
+/** Returns an inclusion proof, or null if the entry or a node on its path does not exist. */
 export async function proveEntry(from: Queryable, head: LedgerHead, index: number): Promise<EntryProof | null> {
   const entry = await entryAt(from, head, index);
   if (entry === null) return null;
@@ -116,7 +120,7 @@ async function entryAt(from: Queryable, host: StoredHost, index: number): Promis
   return row === undefined ? null : storedEntry(host, row);
 }
 
-/** Runs `compute` once to learn which nodes it reads, and again with them. Null if the ledger does not have them. */
+/** Runs `compute` once to learn which nodes it reads, fetches them, and runs it again. Returns null if any are missing. */
 async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes: ReadMerkleNode) => T): Promise<T | null> {
   try {
     const needed: number[] = [];

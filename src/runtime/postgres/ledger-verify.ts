@@ -1,4 +1,7 @@
-/** Recomputes a ledger in PostgreSQL from its rows and compares it with its checkpoints; and checks the blobs of a fleet. */
+/**
+ * Verifies a ledger in PostgreSQL by recomputing it from its rows and comparing it with its checkpoints. Also verifies a fleet's
+ * blobs.
+ */
 import { hash } from 'node:crypto';
 import type { StoredWrite } from '../../core/ports/index.ts';
 import type { NoteKey } from '../../core/protocol/index.ts';
@@ -16,23 +19,23 @@ import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
 const FINDINGS_MAX = 100;
 const BLOB_REFERENCE = `"${BLOB_FIELD.replaceAll(/[$.]/g, '[$&]')}":[{][^{}]*"sha256":"([0-9a-f]{64})"`;
 
-/** A checkpoint from outside the database. */
+/** A signed checkpoint that was saved outside the database. */
 export interface KeptNote {
   readonly note: string;
-  /** Such as `the saved checkpoint`. */
+  /** Its description in findings, such as `the saved checkpoint`. */
   readonly what: string;
 }
 
 export interface LedgerEvidence {
-  /** Read them before the snapshot begins, or they may be newer than it. */
+  /** Read these before the snapshot begins, or they may be newer than it. */
   readonly kept: readonly KeptNote[];
   /** Default: the keys in the database. */
   readonly keys?: readonly NoteKey[] | undefined;
-  /** `no-key`: the journal and the records are encrypted, and cannot be compared with the ledger. */
+  /** `no-key` means that the journal and records are encrypted with an unavailable key, so they are not checked. */
   readonly cipher?: StoreCipher | 'no-key' | null;
 }
 
-/** `head` must come from the same snapshot. */
+/** Verifies one ledger. `head` must come from the same snapshot. */
 export async function verifyLedger(
   snapshot: Queryable,
   head: LedgerHead,
@@ -62,7 +65,7 @@ export async function verifyLedger(
 
 async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: StoreCipher | null): Promise<JournalCheck> {
   const check = new JournalCheck(cipher);
-  // What was changed cannot be decrypted, and then differs from its digest.
+  // Tampered ciphertext is passed on undecrypted, so that it is reported as a digest mismatch.
   const decrypt = (text: string): string => {
     try {
       return cipher?.decrypt(text) ?? text;
@@ -95,13 +98,13 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
 
 export interface BlobVerdict {
   readonly blobs: number;
-  /** Encrypted blobs that this process has no key for. */
+  /** The number of encrypted blobs for which this process has no key. */
   readonly unchecked: number;
-  /** The first ones. */
+  /** The first findings. */
   readonly findings: readonly string[];
 }
 
-/** Hashes every blob of the fleet, and looks up those that hold the payload of an unencrypted record. */
+/** Checks the hash of every blob of the fleet, and that each blob referenced by an unencrypted record exists. */
 export async function verifyBlobs(
   snapshot: Queryable,
   fleet: string,
@@ -123,7 +126,7 @@ export async function verifyBlobs(
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;
     if (!(await decryptsTo(sha256))) findings.push(`blob ${sha256} was changed: it does not match its hash`);
   }
-  // A dead letter holds its message as text, with escaped quotes.
+  // A dead letter contains its message as a JSON string, with escaped quotes.
   const missing = `
     SELECT DISTINCT named[1] AS sha256 FROM skein.record r,
       regexp_matches(CASE WHEN "table" = 'dead' THEN replace(value, chr(92) || '"', '"') ELSE value END, $3, 'g') AS named

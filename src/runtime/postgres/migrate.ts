@@ -1,12 +1,13 @@
-/** Creates and upgrades the tables in Skein's schema. Each component has its own version, the number of its steps. */
+/**
+ * Creates and upgrades the tables in Skein's schema. Each component has its own version, which is the number of steps applied.
+ */
 import { NewerStoreError } from '../../core/ports/index.ts';
 import type { Database, Queryable } from './database.ts';
 
-const LOCK = 0x736b65696e; // "skein": nodes that start together migrate one after the other
+const LOCK = 0x736b65696e; // "skein" in ASCII; this advisory lock serializes nodes that start together
 
 /**
- * Applies the `steps` that the database has not seen, in one transaction: `within`, or else its own. A released step is never
- * changed.
+ * Applies the `steps` that the database lacks, in the transaction `within` or else in a new one. Never change a released step.
  */
 export async function migrate(
   database: Database,
@@ -25,7 +26,7 @@ export async function migrate(
   };
   const apply = async (transaction: Queryable): Promise<void> => {
     await transaction.query('SELECT pg_advisory_xact_lock($1)', [LOCK]);
-    // `IF NOT EXISTS` would need the permission to create a schema even where it exists.
+    // `IF NOT EXISTS` would require the privilege to create a schema even if it already exists.
     const schemas = await transaction.query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'");
     if (schemas.length === 0) await transaction.query('CREATE SCHEMA skein');
     await transaction.query(
@@ -37,7 +38,7 @@ export async function migrate(
       [component, steps.length],
     );
   };
-  // Checked first, so that a user who may not create tables can use those that are there.
+  // Check first, so that a user without the privilege to create tables can use the existing ones.
   if ((await versionIn(within ?? database)) === steps.length) return;
   await (within === undefined ? database.transaction(apply) : apply(within));
 }

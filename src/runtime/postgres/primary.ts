@@ -1,6 +1,7 @@
 /**
- * Follows the primary among a database's servers. A machine that vanishes closes no connection, so whenever an answer is overdue all
- * servers are asked. A promotion starts a new timeline, which tells a successor from a primary that is only slow.
+ * Tracks which of a database's servers is the primary. A machine that vanishes closes no connections, so all servers are probed
+ * whenever a reply is overdue. A promotion starts a new PostgreSQL timeline, which distinguishes a failover from a primary that
+ * is merely slow.
  */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
@@ -8,7 +9,7 @@ import type { Connector } from './connector.ts';
 
 interface Connection {
   readonly server: number;
-  /** Null until the server has said that it is a primary. */
+  /** Null until the server has confirmed that it is a primary. */
   timeline: number | null;
 }
 
@@ -21,7 +22,7 @@ export class Primary {
   #current = 0;
   #timeline = 0;
 
-  /** `onReached` may use the new connection over which a search has reached the primary. */
+  /** `onReached` is called with the probe's connection whenever a search reaches the primary. */
   constructor(servers: readonly ServerAddress[], connector: Connector, onReached: (probe: Pg.Client) => Promise<void>) {
     this.#servers = servers;
     this.#connector = connector;
@@ -33,21 +34,22 @@ export class Primary {
     return this.#current;
   }
 
-  /** Moves on to the next server, unless that has happened since `server` was tried. */
+  /** Moves on to the next server, unless that has already happened since `server` was tried. */
   skip(server: number): void {
     if (this.#current === server) this.#current = (server + 1) % this.#servers.length;
   }
 
-  /** For each new client of the pool, which goes to the current server. */
+  /** Registers a new client of the pool, which connects to the current server. */
   track(client: Pg.Client): void {
     this.#connections.set(client, { server: this.#current, timeline: null });
     client.once('end', () => this.#connections.delete(client));
   }
 
-  /** False if the client's server is a standby. It is asked only once. */
+  /** Resolves with false if the client's server is a standby. A confirmed primary is not asked again on that connection. */
   async accepts(client: Pg.Client): Promise<boolean> {
     const connection = this.#connections.get(client);
-    if (connection === undefined || connection.timeline !== null) return true; // if it has ended, its next query says so
+    // If the connection has ended, its next query reports that.
+    if (connection === undefined || connection.timeline !== null) return true;
     connection.timeline = await timelineOf(client);
     if (connection.timeline !== null) this.#found(connection.server, connection.timeline);
     return connection.timeline !== null;
@@ -74,7 +76,7 @@ export class Primary {
       this.#found(server, timeline);
       if (server === this.#current) await this.#onReached(probe);
     } catch {
-      // The request that is overdue reports its own failure.
+      // The overdue request reports its own failure.
     } finally {
       const probe = this.#probes.get(server);
       this.#probes.delete(server);
@@ -90,12 +92,12 @@ export class Primary {
   }
 }
 
-/** Its requests fail at once, as on a lost connection. */
+/** Destroys a client's socket, so that its requests fail immediately, as on a lost connection. */
 export function sever(client: Pg.Client): void {
   client.connection.stream.destroy();
 }
 
-/** Null for a standby, and 0 for a server that does not show its write-ahead log. */
+/** Returns the server's timeline id, null for a standby, or 0 if the server does not expose its write-ahead log position. */
 async function timelineOf(client: Pg.Client): Promise<number | null> {
   const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
   if (rows[0]!.standby) return null;

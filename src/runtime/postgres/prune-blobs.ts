@@ -1,4 +1,7 @@
-/** Deletes the blobs of a fleet that no record, journaled input, ledger entry or kept blob of any partition names. */
+/**
+ * Garbage-collects a fleet's blobs: those that no record, journaled input, ledger entry or surviving blob of any partition refers
+ * to.
+ */
 import { hash } from 'node:crypto';
 import type { PruneRecord } from '../../core/ports/history.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
@@ -20,19 +23,19 @@ import {
 import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
-/** Storing a blob again renews `used_at`. */
+/** An SQL condition for blobs old enough to delete. Storing a blob again updates its `used_at`. */
 const IS_OLD = `used_at < CASE WHEN sha256 = ANY($3) THEN now() - $4 * interval '1 millisecond'
   ELSE least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds') END`;
 
 export interface FleetSweep {
   readonly fleet: string;
-  /** Blobs that were stored since then, or in the last hour, stay. */
+  /** Blobs stored after this time, or within the last hour, are kept. */
   readonly before: number;
-  /** These go even if they are newer, unless they were stored again since `erased.since`. */
+  /** Blobs to delete even if they are newer, unless they were stored again after `since`. */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
-  /** References are looked for in the decrypted text. */
+  /** The source of the cipher, because references are searched for in decrypted text. */
   readonly keys: CipherSource | null;
-  /** For a dry run: nothing is deleted, and these prunings, by the id of their host, are taken as done. */
+  /** For a dry run: nothing is deleted, and these prunings, keyed by host id, are assumed to have been applied. */
   readonly assume?: ReadonlyMap<number, PruneRecord> | undefined;
   readonly signal?: AbortSignal;
 }
@@ -51,7 +54,7 @@ export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise
   return swept;
 }
 
-/** The parameters of `IS_OLD`. The time of an erasure is passed as an age, because the database has a clock of its own. */
+/** Returns the parameters of `IS_OLD`. An erasure's time is passed as an age, because the database's clock may differ. */
 function ageValues({ fleet, before, erased }: FleetSweep): unknown[] {
   return [fleet, before, erased?.names ?? [], Date.now() - (erased?.since ?? 0)];
 }

@@ -1,4 +1,7 @@
-/** Gets a pruning into the ledger of a logical host, through its owner or by opening it, and then carries it out. */
+/**
+ * Records a pruning (deletion of old history) in a host's ledger, and then applies it. The record is written by the node that
+ * owns the host or, if there is none, by opening the host here.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { canonicalJson, idSource } from '../../core/kernel/index.ts';
 import type { PruneRecord } from '../../core/ports/history.ts';
@@ -12,7 +15,7 @@ import { PostgresStore } from './store.ts';
 const POLL_MS = 50;
 const RECORDED_MS_MAX = 60_000;
 
-/** `ask` reaches the host's commands. `head` was read before the plan was made. */
+/** `ask` sends a command to the host's owner. `head` must have been read before the pruning was planned. */
 export async function pruneThroughOwner(
   database: Database,
   head: LedgerHead,
@@ -29,7 +32,7 @@ export async function pruneThroughOwner(
   }
 }
 
-/** `mayOpen` must refuse while a node has the host's lease. A node that gets the lease later fences this process. */
+/** `mayOpen` must return false while a node has the host's lease. A node that gets the lease later fences this process off. */
 export async function pruneWithoutOwner(
   database: Database,
   head: LedgerHead,

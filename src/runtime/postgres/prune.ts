@@ -1,4 +1,7 @@
-/** Plans the pruning of a logical host, and carries out those that its ledger records. Every step can be repeated. */
+/**
+ * Plans the pruning (deletion of old history) of a host in PostgreSQL, and applies the prunings that its ledger records. Every
+ * step is idempotent.
+ */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
@@ -27,7 +30,7 @@ const STATEMENT_ROWS = 2000;
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
 interface Pruning {
-  /** The last entry that was carried out. */
+  /** The ledger index of the last pruning that was applied. */
   readonly entry: number;
   readonly cutoff: number;
   readonly settled: number;
@@ -57,7 +60,7 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
   return pruning.finish(journal);
 }
 
-/** Carries out the prunings that the ledger records and that are not done yet. Returns the index of the last one, or -1. */
+/** Applies the recorded prunings that are not done yet. Returns the ledger index of the last one, or -1. */
 export async function applyPrunings(database: Database, host: StoredHost, signal?: AbortSignal): Promise<number> {
   let { entry: done } = await pruningOf(database, host);
   for (const row of await database.query<EntryRow>(`${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`, [
@@ -67,7 +70,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
     const isSound = row.body !== null && wrongBytes(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
     if (record === null) continue;
-    await postgresSearch(database, host).prune(record.before); // first, so that no indexer steps over the gap
+    await postgresSearch(database, host).prune(record.before); // first, so that no indexer skips over the pruned commits
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
     await finish(database, host, (done = row.index), record);
@@ -75,7 +78,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
   return done;
 }
 
-/** The keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
+/** Returns the keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
 export async function openKeys(snapshot: Queryable, { realm, name, cipher }: StoredHost): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
   const query = `SELECT key, value FROM skein.record
@@ -91,7 +94,7 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
   return keys;
 }
 
-/** The journal rows that a pruning removes. A row without inputs has the time of the row before it, or else of the first. */
+/** Yields the journal rows that a pruning removes. A row without a time takes that of the previous row, or else of the next. */
 export async function* expiredRows(
   snapshot: Queryable,
   host: StoredHost,
@@ -141,7 +144,9 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
   });
 }
 
-/** Deletes the index blocks that lead to nothing, except the last of each log, which marks the end of the index. */
+/**
+ * Records the progress, and deletes index blocks whose rows are gone. The last block of each log stays, to mark the index's end.
+ */
 async function finish(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
   const { settled } = await pruningOf(database, host);
   await database.query(

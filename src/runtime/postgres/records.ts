@@ -1,11 +1,11 @@
-/** Reads the records and ledger entries of one logical host through their primary keys. */
+/** Reads one host's records and ledger entries from PostgreSQL through their primary keys. */
 import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../core/ports/index.ts';
 import { compareRecords } from '../embedded/store/database.ts';
 import type { Queryable } from './database.ts';
 
 const OF_TABLE = 'SELECT key, version, value FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3';
 const ENTRIES = 'SELECT index, header, body_hash, body, leaf, nodes FROM skein.ledger_entry WHERE host = $1';
-/** One index seek for each table. */
+/** Lists a host's tables, with one index seek for each. */
 const TABLES = `WITH RECURSIVE found AS (
     (SELECT room, "table" FROM skein.record WHERE host = $1 ORDER BY room, "table" LIMIT 1)
     UNION ALL SELECT next.* FROM found, LATERAL (
@@ -27,7 +27,7 @@ interface EntryRow extends Omit<LedgerEntry, 'index' | 'bodyHash'> {
   readonly body_hash: Buffer;
 }
 
-/** `host` is the id of its row in `skein.host`. */
+/** `host` is the id of the host's row in `skein.host`. */
 export async function readRecords(from: Queryable, host: number, query: StoreQuery): Promise<StoredWrite[]> {
   const { room, table } = query;
   const select = async (condition: string, ...values: unknown[]): Promise<StoredWrite[]> => {
@@ -45,7 +45,7 @@ export async function readRecords(from: Queryable, host: number, query: StoreQue
   return select('key >= $4 AND key < $5 ORDER BY key LIMIT $6', start, Buffer.concat([prefix, ABOVE_TEXT]), query.limit);
 }
 
-/** All records except those of the `cold` tables, which are not visited. Sorted as `Opened` has them. */
+/** Returns all records except those of the `cold` tables, sorted by actor, table and key. */
 export async function readActiveRecords(from: Queryable, host: number, cold: readonly TableName[]): Promise<StoredWrite[]> {
   const records: StoredWrite[] = [];
   for (const { room, table } of await from.query<{ room: string; table: string }>(TABLES, [host])) {
@@ -59,7 +59,7 @@ export async function readActiveRecords(from: Queryable, host: number, cold: rea
   return records.toSorted(compareRecords);
 }
 
-/** At most `count` entries from `index` on, or the entries with these indexes; in order. */
+/** Returns, in order, at most `count` entries starting at `index`, or the entries with the given indexes. */
 export async function readLedger(
   from: Queryable,
   host: number,

@@ -1,4 +1,4 @@
-/** The message index of a logical host in PostgreSQL. Its tables are created with those of the history. */
+/** The message search index of a host in PostgreSQL. Its tables are defined in `history-tables.ts`. */
 import type { IndexHead, IndexQuery, IndexRow, SearchTables } from '../embedded/store/search-tables.ts';
 import { OPEN_POSITION, POSITIONS_PER_MS } from '../embedded/store/search-tables.ts';
 import type { Database, Queryable } from './database.ts';
@@ -6,12 +6,12 @@ import { journalBlock } from './history-index.ts';
 import { inSnapshot, type Place, type StoredHost, WHOLE_LOG } from './history-rows.ts';
 
 const ROW = 'm.position::float8 AS position, id, letter, value';
-const DELETES_MAX = 5000; // in one statement
-const SAMPLE = 200; // postings by which the rarest term is chosen
+const DELETES_MAX = 5000; // rows per statement
+const SAMPLE = 200; // postings sampled per term to choose the rarest
 
 export function postgresSearch(database: Database, host: StoredHost): SearchTables {
   const { id, cipher } = host;
-  // Whole values, also where the store encrypts only fields: an attribute can have the name of one.
+  // Encrypt whole values even if the store encrypts only certain fields, because a message attribute may copy such a field.
   const seal = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
   const open = async (text: string): Promise<string> =>
     text.startsWith('{') ? text : (await cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString();
@@ -48,7 +48,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
       const range = (table: string): string =>
         `${table}.host = $1 AND ${table}.position >= $2 AND ${table}.position < $3 ORDER BY ${table}.position DESC LIMIT $4`;
       if (terms.length === 0) return select(`FROM skein.search_message m WHERE ${range('m')}`, from, below, limit);
-      // OFFSET 0 keeps the planner from starting with the messages.
+      // OFFSET 0 keeps the planner from scanning the messages first.
       const matching = `FROM skein.search_term t,
         LATERAL (SELECT * FROM skein.search_message WHERE host = $1 AND position = t.position OFFSET 0) m
         WHERE t.term = $5 AND m.terms @> $6::bigint[] AND ${range('t')}`;
@@ -98,7 +98,7 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
   };
 }
 
-/** The term whose newest postings reach furthest back. The planner's statistics say nothing about a rare hash. */
+/** Estimates the rarest term, as the one whose newest postings reach furthest back. Planner statistics cannot tell for a hash. */
 async function rarestTerm(from: Queryable, host: number, query: IndexQuery): Promise<number> {
   if (query.terms.length === 1) return query.terms[0]!;
   const [rarest] = await from.query<{ term: number }>(
@@ -112,7 +112,7 @@ async function rarestTerm(from: Queryable, host: number, query: IndexQuery): Pro
   return rarest!.term;
 }
 
-/** Voids the writes that are being computed, and returns the time that the index has reached. */
+/** Locks the head and increments its revision, which invalidates pending writes. Returns the time that the index has reached. */
 async function lockHead(transaction: Queryable, host: number): Promise<number> {
   const query = `INSERT INTO skein.search_head AS old VALUES ($1, 1, 0, 0, NULL)
     ON CONFLICT (host) DO UPDATE SET revision = old.revision + 1 RETURNING at::float8`;

@@ -1,14 +1,14 @@
 /**
- * Runs statements on one connection. A direct connection keeps settings and prepared statements. Behind a pooler the next statement
- * may reach another server process, and other programs reach this one, so nothing there outlasts a transaction.
+ * Runs statements on one connection. A direct connection keeps session settings and prepared statements. Behind a pooler, the
+ * next statement may reach another server process, which other programs share, so no state may outlast a transaction.
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type * as Pg from 'pg';
 import { DEFAULT_SCHEMA, type StoreAddress } from './address.ts';
 
-const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
-// A plan that is cached while a table is small must still use its index. The penalty for a scan would trigger JIT compilation.
+const IDLE_TRANSACTION_MS = 5000; // a paused process must not hold locks that its successor needs
+// A plan cached while a table is small must still use its index. JIT is off because the seqscan penalty would trigger it.
 const DIRECT_SETTINGS = "SET enable_seqscan = off; SET jit = off; SET default_transaction_isolation = 'read committed'";
 
 /** A statement that each direct connection parses and plans once. */
@@ -17,21 +17,23 @@ export interface Prepared {
   readonly text: string;
 }
 
-/** A statement that has not been answered. */
+/** A statement that is awaiting its reply. */
 export interface Request {
-  /** On the clock of `performance.now()`. */
+  /** Measured by `performance.now()`. */
   readonly sentAt: number;
   readonly bytesWrittenBefore: number;
 }
 
 export class Session {
   readonly client: Pg.PoolClient;
-  /** A comment that starts every statement, by which `pg_stat_activity` shows it even through a pooler. */
+  /** An SQL comment prepended to every statement, which identifies the session in `pg_stat_activity` even through a pooler. */
   readonly tag: string = `/* skein ${randomBytes(6).toString('hex')} */`;
-  /** Skein's locks and migrations rely on each statement seeing what was committed before it. */
+  /**
+   * Begins a READ COMMITTED transaction. Skein's locks and migrations need each statement to see everything committed before it.
+   */
   readonly begin: string;
   request: Request | null = null;
-  /** Whether a single statement gets READ COMMITTED only inside `begin`. */
+  /** True if even a single statement must be wrapped in `begin` to get READ COMMITTED. */
   needsTransaction = false;
   readonly #schema: string;
   #isPooled = true;
@@ -45,12 +47,12 @@ export class Session {
     return this.client.connection.stream as Socket;
   }
 
-  /** Call it once, before the first statement. */
+  /** Call once, before the first statement. */
   async configure(): Promise<void> {
     const [server] = await this.query<{ pid: number; isolation: string }>(
       "SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation",
     );
-    // A pooler makes up the process id in its greeting, because it must route cancellations itself.
+    // Detect a pooler: it reports a fake process id at startup, because it must route cancellations itself.
     this.#isPooled = server!.pid !== (this.client as Pg.PoolClient & { readonly processID: number }).processID;
     if (this.#isPooled) this.needsTransaction = server!.isolation !== 'read committed';
     else await this.query(DIRECT_SETTINGS);
@@ -68,7 +70,10 @@ export class Session {
   }
 }
 
-/** `search_path` would be a session setting. The name was validated, and values are never part of a statement's text. */
+/**
+ * Substitutes the schema name, since `search_path` would be session state. This is safe because the name was validated and values
+ * are never part of a statement's text.
+ */
 function inSchema(text: string, schema: string): string {
   if (schema === DEFAULT_SCHEMA) return text;
   return text.replaceAll(/'skein'|(?<=SCHEMA )skein\b|\bskein(?=\.)/g, (name) =>

@@ -1,14 +1,15 @@
 /**
- * Lets the hosts that use one database share statements, and so transactions and flushes. A group that a shared statement does not
- * write is repeated alone, so a refusal or a lost fence reaches only the host that it concerns.
+ * Batches the commit groups of hosts that use the same database into shared statements, and so into shared transactions and
+ * flushes. A group that the shared statement does not write is retried alone, so rejected data or a failed fencing check affects
+ * only its own host.
  */
 import { StoreError } from '../../core/ports/index.ts';
 import { GROUP_BYTES_MAX, type SealedGroup } from './commit-group.ts';
 import { writeGroup, writeGroups } from './commit-statement.ts';
 import type { Queryable } from './database.ts';
 
-const STATEMENTS_MAX = 2; // one is being flushed while the server executes the next
-const STALLED_MS = 50; // after this, a statement no longer holds back the next
+const STATEMENTS_MAX = 2; // one flushes while the server executes the next
+const STALLED_MS = 50; // a statement that takes longer stops counting towards the limit
 
 interface Waiting {
   readonly group: SealedGroup;
@@ -18,7 +19,7 @@ interface Waiting {
 
 const byDatabase = new WeakMap<Queryable, SharedCommits>();
 
-/** Like `writeGroup`, together with the groups of other hosts that are waiting. */
+/** Like `writeGroup`, but batched with the waiting groups of other hosts. */
 export function writeShared(database: Queryable, group: SealedGroup): Promise<boolean> {
   let shared = byDatabase.get(database);
   if (shared === undefined) byDatabase.set(database, (shared = new SharedCommits(database)));
@@ -82,7 +83,7 @@ class SharedCommits {
         batch.map(({ group }) => group),
       );
     } catch (error) {
-      // Each host waits out an outage by itself.
+      // During an outage, each host retries on its own.
       if (error instanceof StoreError && error.code === 'busy') return batch.forEach(({ reject }) => reject(error));
     }
     for (const { group, resolve } of batch) resolve(written.has(group) || writeGroup(this.#database, group));

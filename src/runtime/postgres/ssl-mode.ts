@@ -1,4 +1,4 @@
-/** Gives `sslmode` the meaning that it has in libpq. Left to itself, `pg` treats most modes as `verify-full` and never falls back. */
+/** Makes `sslmode` behave as it does in libpq. By default, `pg` treats most modes as `verify-full` and never falls back. */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ type Changes = Readonly<Record<string, string | null>>;
 
 const PLAIN: Changes = { sslmode: 'disable' };
 
-/** The ways to connect, in the order in which they are tried. */
+/** Returns the ways to connect, in the order in which to try them. */
 export function tlsAttempts(
   parameters: URLSearchParams,
   { hasOwnTls, isSocket }: { readonly hasOwnTls: boolean; readonly isSocket: boolean },
@@ -17,22 +17,22 @@ export function tlsAttempts(
   const [given, root] = [parameters.get('sslmode'), parameters.get('sslrootcert')];
   const other = [...parameters.keys()].find((name) => name.startsWith('ssl') && (name !== 'sslmode' || given === 'disable'));
   if (hasOwnTls) {
-    // `pg` lets any TLS parameter of the URL replace all of the caller's settings.
+    // `pg` would let any TLS parameter in the URL replace all of the caller's settings.
     if (other === undefined) return [{ sslmode: null }];
     throw new InvalidOptionError(`the store's URL has the parameter ${other}, which conflicts with SKEIN_TLS_*: remove it`);
   }
   if (root === 'system') return [{ sslmode: 'verify-full', sslrootcert: null }];
-  // These URLs are written for `pg`, and mean what it documents.
+  // These URLs were written for `pg`, so they keep the meaning that it documents.
   if (parameters.has('uselibpqcompat') || (given === null && other !== undefined)) return [{}];
   const mode = given ?? (process.env['PGSSLMODE'] || 'prefer');
   if (isSocket) return [PLAIN];
-  // With a root certificate this checks the chain but not the name; without one it only encrypts.
+  // With a root certificate, this verifies the chain but not the host name. Without one, it only encrypts.
   const encrypted: Changes = { uselibpqcompat: 'true', sslmode: 'require' };
   if (mode === 'allow') return [PLAIN, encrypted];
   if (mode === 'prefer') return [encrypted, PLAIN];
   if (mode !== 'require' && mode !== 'verify-ca') return [{}];
   const authority = root ?? defaultRootCertificate();
-  // Anyone can get a certificate from the system's authorities, so with them the name must be checked too.
+  // Anyone can get a certificate from the system's authorities, so the host name must be verified too.
   if (authority === 'system' || (authority === null && mode === 'verify-ca')) return [{ sslmode: 'verify-full' }];
   return [root === null ? { ...encrypted, sslrootcert: authority } : encrypted];
 }

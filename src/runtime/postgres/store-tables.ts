@@ -1,8 +1,11 @@
-/** The tables of the logical hosts. They are internal: the documented interface for SQL is the views. */
+/**
+ * The PostgreSQL tables that store hosts, records, ledgers, journals and blobs. They are internal: the documented SQL interface
+ * is the views.
+ */
 import type { Database, Queryable } from './database.ts';
 import { migrate } from './migrate.ts';
 
-// No foreign keys: each would cost a lookup for every row of a commit. Keys are bytes, because `text` cannot hold U+0000.
+// There are no foreign keys, because each would cost a lookup per row. Keys are bytes, because `text` cannot contain U+0000.
 const STEPS = [
   `CREATE TABLE skein.host (
     id integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY,

@@ -1,4 +1,7 @@
-/** The store of one logical host in PostgreSQL. While the database is unavailable, commits and reads wait instead of failing. */
+/**
+ * The `Store` port for one logical host in PostgreSQL. Any process can take the host over, and becomes its holder until another
+ * does. While the database is unavailable, commits and reads wait instead of failing.
+ */
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -29,11 +32,11 @@ import { writeShared } from './shared-commits.ts';
 import { migrateStore } from './store-tables.ts';
 import { beginTenure, type LogicalHost } from './tenure.ts';
 
-const CLOSING_MS = 5000; // for so long `close` waits for an unavailable database
+const CLOSING_MS = 5000; // how long `close` waits for an unavailable database
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
 
-/** The state from one `open` to the next. */
+/** The state of one opening of the store. */
 interface Session {
   readonly tenure: Tenure;
   readonly inputs: PendingInputs;
@@ -49,7 +52,7 @@ export class PostgresStore implements Store, Ledger, Journal {
   readonly #options: LogicalHost;
   readonly #holder = randomUUID();
   #session: Session | null = null;
-  /** Opening and closing happen one after the other. */
+  /** Serializes calls to `open` and `close`. */
   #changing: Promise<unknown> = Promise.resolve();
 
   constructor(options: LogicalHost) {
@@ -98,7 +101,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     if (journal === undefined) group.add(encrypted, undefined);
     else if (realm !== DIGESTED_REALM) group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
     else {
-      // The digest is of the plain text and is not encrypted, so that an auditor needs no key.
+      // The digest covers the plaintext and is stored unencrypted, so that an auditor needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
       group.add({ ...encrypted, entries: [...encrypted.entries, digest] }, encryptJournal(cipher, texts));
     }
@@ -128,11 +131,11 @@ export class PostgresStore implements Store, Ledger, Journal {
       const release = 'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
       await database.query(release, [realm, host, this.#holder]);
     });
-    // A holder that could not be cleared is fenced by the next one.
+    // Errors are ignored: if the holder could not be cleared, the next holder fences it off.
     this.#changing = this.#answer(closing, () => done(), undefined);
   }
 
-  /** Stops waiting for the database, and fails every commit that was not sent yet: for a holder that has lost its lease. */
+  /** Stops waiting for the database and fails every unsent commit. Call it when this process has lost the host's lease. */
   abandon(): void {
     if (this.#session === null) return;
     this.#session.failure ??= new StoreError('failed', `${this.#name} was given up by this process`);
@@ -151,7 +154,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     return despiteOutage(() => read(session.tenure.id), session.ended.signal);
   }
 
-  /** Calls back outside the promise, so that what the caller throws is not swallowed. */
+  /** Calls back outside the promise chain, which would swallow the caller's exceptions. */
   #answer<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
     return work.then(
       (value) => process.nextTick(done, null, value),
@@ -171,7 +174,7 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   async #writeAll(session: Session): Promise<void> {
     do {
-      await nextTurn(); // what the last acknowledgements set off shares a statement
+      await nextTurn(); // lets commits triggered by the last acknowledgements join the group
       const { group, dones } = session.waiting.shift()!;
       const error: StoreError | null = session.failure ?? (await this.#write(session, group));
       session.failure ??= error;
@@ -183,15 +186,15 @@ export class PostgresStore implements Store, Ledger, Journal {
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
     const { database } = this.#options;
     const sealed = group.seal();
-    let attempts = 0; // a repeat goes alone, in case this host has caused the failure
+    let attempts = 0; // a retry is not batched, in case this host caused the failure
     const attempt = async (): Promise<StoreError | null> =>
       (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed)) ? null : this.#settle(tenure, group);
     return despiteOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
   }
 
-  /** Finds out why a statement wrote nothing. Null: an earlier attempt was committed, and its reply was lost. */
+  /** Determines why a statement wrote nothing. Returns null if an earlier attempt had committed and only its reply was lost. */
   async #settle({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
-    // A write, because only a write waits until a synchronous standby has what is read here.
+    // This is an UPDATE because only a write waits until a synchronous standby has the data that it reads.
     const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
       'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',
       [id],

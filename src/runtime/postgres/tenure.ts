@@ -1,4 +1,7 @@
-/** Takes over a logical host: raises its incarnation, which fences every earlier holder, and continues its ledger. */
+/**
+ * Takes over a logical host in PostgreSQL, which starts this process's tenure as its holder. It increments the host's
+ * incarnation, which fences off every earlier holder, and resumes its ledger.
+ */
 import { equalBytes } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { ledgerNodes } from '../../core/protocol/index.ts';
@@ -17,13 +20,13 @@ export interface LogicalHost {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** For people. */
+  /** The host's display name. */
   readonly name: string;
-  /** Inputs and writes are journaled; `full` keeps all of them, `contracts` as each contract says. Default: no journal. */
+  /** Enables the journal of inputs and writes. `full` keeps all inputs, and `contracts` follows each contract's setting. */
   readonly journal?: 'contracts' | 'full';
   /**
-   * Decides in the opening transaction whether this process may have the host, for example by checking its lease. It is asked again
-   * for every reopening. Default: only if no other holder has it open.
+   * Decides, in the opening transaction, whether this process may take the host, for example by checking its lease. It is called
+   * on every reopening. Default: only if no other holder has it open.
    */
   readonly mayOpen?: (transaction: Queryable) => Promise<boolean>;
 }
@@ -49,7 +52,7 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
       'failed',
       `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
     );
-  // The update changes nothing; it locks and returns the row that exists.
+  // The no-op update locks and returns an existing row.
   const [row] = (await transaction.query<HostRow>(
     `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)
        ON CONFLICT (realm, host) DO UPDATE SET name = skein.host.name RETURNING *`,
@@ -70,7 +73,10 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
   return { id, incarnation, holder, range, ledger: { writer: ledgerWriter(options, incarnation), length: range.size } };
 }
 
-/** It must be the log that the host's row names: appending to a shortened ledger would hide the cut. */
+/**
+ * Restores the Merkle state of the ledger. It must match the host's row, since appending to a truncated ledger would hide the
+ * damage.
+ */
 async function resumedLedger(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
   const length = Number(row.ledger_length);
   const needed: number[] = [];

@@ -1,4 +1,4 @@
-/** Finds out before any handler runs whether a database can store a fleet's work. It leaves nothing behind. */
+/** A preflight check, run before any handler, that a database can store a fleet's work. It leaves no data behind. */
 import { randomBytes } from 'node:crypto';
 import type { Id } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
@@ -9,18 +9,18 @@ import { readRecords } from './records.ts';
 import { migrateStore } from './store-tables.ts';
 import { takeOver } from './tenure.ts';
 
-/** SQL_ASCII stores the bytes that it is given. */
+/** SQL_ASCII is acceptable because it stores bytes unchanged. */
 const ENCODINGS = ['UTF8', 'SQL_ASCII'];
 const RECORD = { room: 'trial', table: 'trial', key: 'trial', version: 1, value: '"é – 語 🧶"' };
-/** The schema may also hold the tables of other programs. */
+/** Matches Skein's own tables. The schema may also contain those of other programs. */
 const OWN_TABLES =
   '^(host|record|journal|blob|control|region_store|(cluster|control|fleet|history|ledger|memory|mesh|security)_[a-z_]+)$';
 
-/** Rejects with a `StoreError` that names the obstacle, such as the encoding, a privilege or a read-only server. */
+/** Rejects with a `StoreError` that names the problem, such as the encoding, a missing privilege or a read-only server. */
 export async function trialCommit(database: Database): Promise<void> {
   await checkEncoding(database);
   await database.transaction(async (transaction) => {
-    // The rows, and the tables if they are new, are undone. The commit still goes to the disk and to synchronous standbys.
+    // The savepoint undoes the rows and any new tables. The outer commit still exercises the disk and synchronous standbys.
     await transaction.query('SAVEPOINT trial');
     await migrateStore(database, transaction);
     const host = { database, realm: 'trial', host: randomBytes(6).toString('hex'), name: 'trial' };
@@ -45,7 +45,7 @@ export async function checkEncoding(database: Database): Promise<void> {
   );
 }
 
-/** A sentence with the privileges that the user lacks on Skein's existing tables, or null. */
+/** Returns a sentence that lists the privileges the user lacks on Skein's existing tables, or null. */
 export async function missingPrivileges(database: Queryable): Promise<string | null> {
   const rows = await database.query<{ missing: string }>(
     `SELECT string_agg(privilege, ', ') || ' on ' || nspname || '.' || relname AS missing

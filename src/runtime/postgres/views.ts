@@ -1,4 +1,7 @@
-/** The SQL views of docs/reference/sql-views.md. This text is a migration step: change a view in a new one. */
+/**
+ * The SQL views documented in docs/reference/sql-views.md. This text is a released migration step, so change a view in a new
+ * step.
+ */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 
 const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
@@ -6,8 +9,8 @@ const headerNumber = (from: number, bytes: number): string =>
   `('x' || encode(substring(e.header FROM ${from + 1} FOR ${bytes}), 'hex'))::bit(${bytes * 8})::bigint`;
 const PLACE = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
 
-// jsonb holds neither U+0000 nor half of a surrogate pair, the only surrogates that JSON.stringify escapes. Escaped backslashes are
-// rewritten first, so that every remaining backslash starts an escape.
+// jsonb cannot contain U+0000 or a lone surrogate, the only kind that JSON.stringify escapes, so these become U+FFFD. Escaped
+// backslashes are rewritten first, so that every remaining backslash starts an escape.
 const BACKSLASH = 'chr(92)';
 const STORABLE = `regexp_replace(
   replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),

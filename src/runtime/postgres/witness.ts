@@ -1,6 +1,7 @@
 /**
- * One node's part in securing a fleet's ledgers: it signs those that it owns, and countersigns the checkpoints of all of them in a
- * witness file on its own disk. It signs nothing that does not continue what it has seen, so that file keeps the evidence.
+ * One cluster node's part in making a fleet's ledgers tamper-evident. It signs checkpoints of the ledgers that it owns, and
+ * countersigns those of all ledgers in a witness file on its own disk. It never signs a ledger that does not extend what it has
+ * already seen, so that file preserves the evidence of a rewrite.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -13,19 +14,19 @@ import { type FleetStores, locatedHeads, unreachedLedgers } from './fleet-stores
 import { type LedgerHead, ledgerName } from './history-rows.ts';
 import { continuation, openCheckpoint, originOf, recordedKeys, signHead } from './ledger-proofs.ts';
 
-/** The witness file of a node. The key that signs checkpoints lies in `signer/` beside it. */
+/** Returns the path of a node's witness file. The key that signs checkpoints is in `signer/` beside it. */
 export function nodeWitnessPath(home: string, fleet: string): string {
   return join(home, 'cluster', fleet, 'witness', 'seen.db');
 }
 
-/** The node's key, which signs under `name`. `path` is its witness file. */
+/** Returns the node's key as a signer named `name`. `path` is the node's witness file. */
 export function nodeSigner(path: string, name: string): NoteSigner {
   const key = join(dirname(path), 'signer', 'host.key');
   mkdirSync(dirname(key), { recursive: true });
   return signerBeside(key, name);
 }
 
-/** One pass over the ledgers that the node reaches. Returns what is wrong with them. */
+/** Makes one pass over the ledgers that the node can reach, and returns the problems found. */
 export async function witnessLedgers(
   { databases, unreached }: FleetStores,
   fleet: string,

@@ -1,5 +1,6 @@
 /**
- * Shared rows in four keys: a hash with the head, a hash of the rows, a sorted set of their versions, and a hash of claims. Scripts make
+ * Versioned rows through which memory replicas synchronize, stored in four Redis keys: a hash with the head (the store's id and
+ * latest version), a hash of the rows, a sorted set of their versions, and a hash of claims (write-once keys). Lua scripts make
  * each call atomic.
  */
 import { randomUUID } from 'node:crypto';
@@ -19,7 +20,10 @@ for i = 1, #found, 2 do
 end
 return answer`;
 
-/** Arguments: id, version, a new id, the number of rows; key, expected version and bytes of each row; key and value of each claim. */
+/**
+ * Arguments: the expected id and version, an id for a new store, and the number of rows. Then follow the key, expected version
+ * and bytes of each row, and the key and value of each claim. Returns 0 if a condition fails.
+ */
 const WRITE = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')
 if (head[1] or '') ~= ARGV[1] or (ARGV[2] ~= '' and (head[2] or '0') ~= ARGV[2]) then return 0 end

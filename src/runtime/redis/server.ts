@@ -1,4 +1,4 @@
-/** A connection to Redis or Valkey that is opened by the first command, and again after it broke. */
+/** A connection to Redis or Valkey that is opened by the first command, and reopened after a failure. */
 import { messageOf } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
@@ -12,7 +12,7 @@ interface Connection {
 }
 
 export class RedisServer {
-  /** For messages; without the credentials. */
+  /** The server's address without credentials, for messages. */
   readonly name: string;
   readonly #url: string;
   #connection: Promise<Connection> | null = null;
@@ -22,7 +22,7 @@ export class RedisServer {
     this.name = `Redis at ${new URL(url).host}`;
   }
 
-  /** Strings in the answer arrive as buffers. @throws StoreError */
+  /** Sends a command. Strings in the reply are returned as buffers. @throws StoreError */
   async send(command: readonly (string | Buffer)[]): Promise<unknown> {
     const connecting = (this.#connection ??= this.#connect());
     const late = Promise.withResolvers<never>();
@@ -41,7 +41,7 @@ export class RedisServer {
   }
 
   close(): void {
-    void this.#connection?.then((connection) => connection.destroy()).catch(() => {}); // it never opened
+    void this.#connection?.then((connection) => connection.destroy()).catch(() => {}); // the connection never opened
     this.#connection = null;
   }
 
@@ -54,7 +54,7 @@ export class RedisServer {
     const client = createClient({ url: this.#url, RESP: 2, socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false } });
     client.on('error', () => {}); // the next command reports it
     await client.connect();
-    client.unref(); // the timer of a command keeps the process alive
+    client.unref(); // a pending command's timer keeps the process alive instead
     return {
       send: (command) => client.sendCommand(command, { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } }),
       destroy: () => client.destroy(),
