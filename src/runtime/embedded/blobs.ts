@@ -96,7 +96,7 @@ async function write(target: string, bytes: Uint8Array, key: DataKey | null): Pr
     await mkdir(folder, { recursive: true, mode: 0o700 });
     await writeAtomic(target, key?.seal(bytes) ?? bytes, { flush: true, mode: 0o600 });
   }
-  if (process.platform === 'win32') return; // directories cannot be opened there
+  if (process.platform === 'win32') return; // Windows cannot open a directory to sync it
   // Sync even for an existing file: the process that created it or its directories may not have flushed them yet.
   await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(syncPath));
 }

@@ -35,7 +35,7 @@ export interface SharedRegister extends Register {
 /** One entry of the log: a record and the time it was written. */
 interface Entry {
   readonly at: Millis;
-  /** Base64. */
+  /** The signed record, in base64. */
   readonly record: string;
 }
 

@@ -13,7 +13,7 @@ import { checkFileFormat } from './format-version.ts';
 import { joinInterval } from './shared-interval.ts';
 import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
 
-const APPLICATION_ID = 0x536b5267; // "SkRg"
+const APPLICATION_ID = 0x536b5267; // "SkRg" in ASCII
 const KEYS_MAX = 262_144; // eight per agent in a mesh of 30,000
 const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
 const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms

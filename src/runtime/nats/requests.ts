@@ -29,7 +29,7 @@ export class NatsRequests {
   readonly #connection: NatsConnection;
   readonly #prefix: string;
   readonly #inbox: string;
-  /** By reply subject. */
+  /** Callbacks of pending requests, by reply subject. */
   readonly #waiting = new Map<string, (answer: Uint8Array | null) => void>();
   readonly #partial = new Map<string, PartialMessage>();
   #downSince: number | null = null;

@@ -11,7 +11,8 @@ const SAMPLE = 200; // postings sampled per term to choose the rarest
 
 export function postgresSearch(database: Database, host: StoredHost): SearchTables {
   const { id, cipher } = host;
-  // Encrypt whole values even if the store encrypts only certain fields, because a message attribute may copy such a field.
+  // Encrypt whole values even if the store encrypts only certain fields, because an attribute may have the same name as one of
+  // them.
   const seal = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
   const open = async (text: string): Promise<string> =>
     text.startsWith('{') ? text : (await cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString();

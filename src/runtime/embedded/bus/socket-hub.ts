@@ -55,7 +55,7 @@ export class SocketHub implements Bus, Membership {
   readonly #options: SocketBusOptions;
   readonly #bus: Bus & Membership;
   readonly #spokes = new Map<string, Spoke>();
-  /** By address. */
+  /** Delivery state by address. */
   readonly #forwards = new Map<string, Forward>();
   readonly #sources = new Map<string, Spoke>();
   /** Audiences under backpressure, with the spokes that have been notified. */
@@ -154,7 +154,7 @@ export class SocketHub implements Bus, Membership {
       },
     });
     this.#links.add(connection);
-    socket.on('error', () => {}); // `close` follows
+    socket.on('error', () => {}); // the `close` event follows and cleans up
     socket.on('close', () => {
       this.#links.delete(connection);
       answers.end();

@@ -36,7 +36,7 @@ const CUT_MS = 1000; // time for the peer to read the reason before the socket i
 /** The identity and keys that a host uses on its connections. */
 export interface SocketIdentity {
   readonly realm: string;
-  /** 12 hexadecimal digits. */
+  /** The host id, 12 hexadecimal digits. */
   readonly host: string;
   /** Increases with every start of the host. */
   readonly incarnation: number;

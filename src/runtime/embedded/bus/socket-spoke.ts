@@ -184,7 +184,8 @@ export class SocketSpoke implements Bus, Membership {
     });
     let absent = false;
     socket.on('connect', () => connection.begin());
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT')); // `close` follows
+    // The `close` event follows and reconnects.
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT'));
     socket.on('close', () => {
       stopTending();
       answers.end();

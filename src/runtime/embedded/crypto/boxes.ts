@@ -10,7 +10,7 @@ import type { Crypto } from '../../../core/protocol/index.ts';
 import type { Sodium } from './sodium.ts';
 
 const TAG_BYTES = 16;
-const SIGMA = Uint32Array.of(0x61707865, 0x3320646e, 0x79622d32, 0x6b206574); // "expand 32-byte k"
+const SIGMA = Uint32Array.of(0x61707865, 0x3320646e, 0x79622d32, 0x6b206574); // the Salsa20 constant "expand 32-byte k"
 
 interface Salsa {
   readonly hsalsa: typeof hsalsa;

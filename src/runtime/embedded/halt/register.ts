@@ -22,7 +22,7 @@ import { shareDurably, transaction } from '../transaction.ts';
 import { clusterLeaseLeft } from './cluster-lease.ts';
 import { isHaltPending } from './pending.ts';
 
-const APPLICATION_ID = 0x536b486c; // "SkHl"
+const APPLICATION_ID = 0x536b486c; // "SkHl" in ASCII
 const FORMAT = 1;
 const LOCK_WAIT_MS = 5000; // far longer than another writer takes to sync
 const ROW_CHARS_MAX = 64 * 1024; // fits sixteen signatures, a scope and two text fields

@@ -338,7 +338,7 @@ export class PolicyFiles {
 
 /** A reviewer's key: an Ed25519 key in PEM, as `openssl genpkey -algorithm ed25519` writes it. */
 export interface ReviewerKey {
-  /** Hex. */
+  /** The public key in hex. */
   readonly publicKey: string;
   sign(bytes: Uint8Array): string;
 }

@@ -8,7 +8,7 @@ export interface Secret {
   readonly value: string;
 }
 
-/** A shorter value would match ordinary text. */
+/** Shorter values are not masked, because they would match ordinary text. */
 const LENGTH_MIN = 6;
 const TOKEN_LENGTH_MIN = 16;
 const SECRET_NAME =

@@ -3,7 +3,7 @@ import type { Secret } from './classify.ts';
 
 /** Shorter than any secret, so that masked text stays within the bounds of its field. Valid inside a JSON string. */
 export const MASK = '***';
-/** A shorter piece of base64 would match unrelated data. */
+/** The shortest base64 form that is masked. A shorter one would match unrelated data. */
 const ENCODED_MIN = 8;
 /** The shortest partial secret that is masked where output was cut off. Fewer characters reveal nothing. */
 const FRAGMENT_MIN = 4;

@@ -9,7 +9,7 @@ export interface DueCheckpoint {
   readonly note: string;
   /** Its description in findings, such as `the saved checkpoint`. */
   readonly what: string;
-  /** The key that signed it, if the ledger must name that key. */
+  /** The key that signed it. If set, the ledger must have declared that key. */
   readonly key?: string;
 }
 

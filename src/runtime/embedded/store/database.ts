@@ -17,7 +17,7 @@ import { SEGMENT_TABLE } from './segment.ts';
  * startup).
  */
 export const LAYOUT: number = 4;
-const APPLICATION_ID = 0x536b6569; // "Skei"
+const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
 const RAISED_BY_TRIGGER = 1811;
 const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and hosts opening the file write
 
@@ -176,7 +176,8 @@ export function storeError(path: string, cause: unknown): StoreError {
       { cause },
     );
   }
-  if (extended === RAISED_BY_TRIGGER) return new StoreError('failed', text, { cause }); // see history-moved.ts
+  // Raised by the trigger in history-moved.ts.
+  if (extended === RAISED_BY_TRIGGER) return new StoreError('failed', text, { cause });
   if (code === BUSY) {
     return new StoreError('busy', `${path} is being written by another process (${text}): wait for it or end it`, { cause });
   }

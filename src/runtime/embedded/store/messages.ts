@@ -40,7 +40,7 @@ export type ToCommitThread =
   | { readonly kind: 'scrub'; readonly call: number }
   | { readonly kind: 'close' };
 
-/** Some records of one table. */
+/** A batch of records from one table, sent while the store is opening. */
 export interface RecordPage {
   readonly room: string;
   readonly table: string;

@@ -20,7 +20,7 @@ import { signerBeside } from './host-key.ts';
 import { readFrom } from './reading.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
-const APPLICATION_ID = 0x536b5769; // "SkWi"
+const APPLICATION_ID = 0x536b5769; // "SkWi" in ASCII
 const FORMAT = 1;
 const LOCK_WAIT_MS = 2000; // others hold the lock for one disk sync; on timeout, the next checkpoint retries
 export const WITNESS_NAME = 'skein/witness';

@@ -247,8 +247,8 @@ const NICE_MAX = 19;
 const NICE_STEP = 5;
 
 /**
- * Puts process `pid` (0: this one) one step behind this process. The step is relative, so that the order of host, supervisor and
- * programs holds under `nice`, and no process asks for a higher priority, which only root may do.
+ * Sets the priority of process `pid` (0 for this one) one step below that of this process. The step is relative, so the order of
+ * host, supervisor and programs is kept under `nice`, and no process needs to raise its priority, which requires root.
  */
 export function lowerPriority(pid: number): void {
   try {

@@ -9,7 +9,7 @@ import { entryAt, namesIn, realPath } from '../paths.ts';
 import { MirroredLocks } from './mirrored-locks.ts';
 
 const INCOMING = '.skein-incoming-';
-const POLL_MS = 250; // for changes that the kernel does not report
+const POLL_MS = 250; // polling catches changes that the kernel does not report
 /** Files that are never copied: locks, lock owner files and temporary files. */
 const PRIVATE = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
 /**
