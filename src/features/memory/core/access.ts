@@ -1,49 +1,57 @@
 /**
- * Who may read and write which scope. A scope is known by its name, which says whose it is:
+ * Access control for memory scopes: which agents may read and write a scope, and which hosts and signing keys may replicate it. A
+ * scope is a named collection of memories, and its name determines its owner:
  *
- *   instance/<agent>/<instance>   one conversation or process; never leaves its host
- *   instance/~user/<hash>         one end user, for every agent that acts for them; likewise
- *   agent/<agent>                 all instances of one agent, on the hosts that hold it too
- *   collective/<id>               the members of a federation; observers read, relays hold it and read nothing
- *   control/<id>                  who is in that federation; written by its leader
- *   universal                     everybody; a proposal until it is certified
+ *   instance/<agent>/<instance>   one conversation or process; never replicated to peers
+ *   instance/~user/<hash>         one end user, for every agent that acts for them; never replicated to peers
+ *   agent/<agent>                 all instances of one agent, on every host that replicates the scope
+ *   collective/<id>               a federation (a group of agents); observers only read, relays only store and forward
+ *   control/<id>                  that federation's membership, written by its leader
+ *   universal                     all agents; a memory is only a proposal until it is certified
  *
- * What no line allows is denied.
+ * Anything that these rules do not allow is denied.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 
-/** Records of the table `scope`: who holds it beside this host, and who is in it. */
+/** A record of the `scope` table: the other hosts that replicate a scope, its members and its placement options. */
 export interface ScopeSettings {
   readonly replicas: readonly memory.Replica[];
-  /** Keys of hosts that wrote to it too and are met by others. */
+  /** Public keys of other hosts that wrote to the scope but are not direct peers. Their operations arrive through others. */
   readonly authors?: readonly string[];
-  /** It syncs through a shared store. Every key may then write to it, for any agent: access to the store is the credential. */
+  /**
+   * Whether the scope syncs through a shared store. If so, any key may write for any agent, because access to the store is the
+   * credential.
+   */
   readonly isRelayed?: boolean;
-  /** It never leaves this region; null: it may be anywhere. */
+  /** The region that the scope must not leave, or null if it is unrestricted. */
   readonly region: string | null;
-  /** Of a federation; null where the name says whose it is. */
+  /** The members of the owning federation, or null if the scope's name determines its owner. */
   readonly members: readonly memory.FederationMember[] | null;
-  /** How many of the hosts hold it, by `placed`; null: all. */
+  /** The replication factor: how many hosts hold the scope, chosen by `placed`. Null means all of them. */
   readonly factor: number | null;
-  /** One host writes, and the next one when it is away. */
+  /** Whether only one host (the primary) writes at a time. Another host takes over if it becomes unavailable. */
   readonly primary: boolean;
-  /** New memories go into scopes of their own, `<name>|<part>`, which have the same settings. */
+  /** If set, new memories go into partitions: scopes named `<name>|<part>` that share these settings. */
   readonly partition: memory.Partition | null;
-  /** Who left. What they had said by then stands under their names. */
+  /** Former members. What they wrote before leaving stays valid and attributed to them. */
   readonly former: readonly Former[];
-  /** Its payloads are for who was given a key. */
+  /** Whether payloads are encrypted, so that only hosts with the group key can read them. */
   readonly sealed: boolean;
 }
 
+/** An agent that left a federation or was revoked, with the public key of its host. */
 export interface Former {
   readonly agent: string;
   readonly key: string;
-  /** Operations of this key that count, by epoch, where no member speaks by it any more; of other epochs none. */
+  /**
+   * By epoch (one log of the key), how many operations stay valid once no writing member uses the key. Unlisted epochs have none.
+   */
   readonly cuts: Readonly<Record<string, number>>;
 }
 
+/** The default settings: no other replicas, no federation and no restrictions. */
 export const ALONE: ScopeSettings = {
   replicas: [],
   region: null,
@@ -55,7 +63,7 @@ export const ALONE: ScopeSettings = {
   sealed: false,
 };
 
-/** Starts the `instance` of a request that is made for an end user. */
+/** The prefix of the `instance` field in a request that is made on behalf of an end user. */
 const USER_MARK = '\u0001user/';
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
@@ -63,12 +71,13 @@ const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
 const READS = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
 const WRITES = new Set<memory.FederationRole>(['leader', 'member']);
 
+/** The sender of a request to the memory. */
 export interface Speaker {
-  /** `agent:<realm>/<path>`, as the envelope says. */
+  /** `agent:<realm>/<path>`, taken from the envelope's source. */
   readonly name: string;
   readonly path: string;
   readonly instance: string;
-  /** A person or program that answers for this host: sees and may do everything on it. */
+  /** Whether the sender is an operator: a person or program that administers this host and has full access to it. */
   readonly operator: boolean;
 }
 
@@ -77,7 +86,9 @@ export function speakerOf(source: string, instance: string | undefined, operator
   return { name: source, path, instance: instanceName(instance ?? 'main'), operator: operators.has(source) };
 }
 
-/** An id that cannot be part of a scope's name is hashed. So is one that looks like a hash, which could otherwise pass for another. */
+/**
+ * Hashes an id that is not valid in a scope name. An id that looks like a hash is hashed too, so it cannot impersonate another.
+ */
 function instanceName(id: string): string {
   if (isUserInstance(id) ? PLAIN_INSTANCE.test(id.slice(1)) : PLAIN_INSTANCE.test(id) && !isHashedInstance(id)) return id;
   return `~${digestOf(id)}`;
@@ -111,18 +122,18 @@ function instanceScope({ path, instance }: Pick<Speaker, 'path' | 'instance'>): 
   return isUserInstance(instance) ? `instance/~${instance.slice(1)}` : `instance/${path}/${instance}`;
 }
 
-/** As JSON, because UTF-8 would make all lone surrogates equal. */
+/** Hashes the id's JSON form, because encoding it directly as UTF-8 would make all lone surrogates equal. */
 function digestOf(id: string): string {
   return sha256Hex(JSON.stringify(id)).slice(0, 40);
 }
 
-/** The whole name of a scope that somebody may have named from where he stands. */
+/** Expands the shorthands `instance` and `agent` to the full name of the sender's own scope. */
 export function wholeName(scope: string, { path, instance }: Speaker): string {
   if (scope === 'instance') return instanceScope({ path, instance });
   return scope === 'agent' ? `agent/${path}` : scope;
 }
 
-/** A part of a scope is whose the scope is: `collective/alpha|semantic`. */
+/** Removes the partition suffix: `collective/alpha|semantic` becomes `collective/alpha`. */
 export function wholeOf(scope: string): string {
   const at = scope.indexOf('|');
   return at === -1 ? scope : scope.slice(0, at);
@@ -144,18 +155,21 @@ export function mayWrite(speaker: Speaker, scope: string, settings: ScopeSetting
   return settings.members.some(({ agent, role }) => agent === speaker.name && WRITES.has(role));
 }
 
-/** Who may withdraw or erase a memory: its author, a leader of the federation, and the operator of this host. */
+/** Whether the sender may withdraw or erase a memory. Its author, a federation leader and this host's operators may. */
 export function owns(speaker: Speaker, author: string, { members }: ScopeSettings): boolean {
   const leads = members?.some(({ agent, role }) => agent === speaker.name && role === 'leader') ?? false;
   return author === speaker.name || leads || speaker.operator;
 }
 
-/** Of a scope that the host holds. */
+/** Whether a host that holds the scope may also write to it. */
 export function hostMayWrite(host: string, { members }: ScopeSettings): boolean {
   return members === null || members.some((each) => each.host === host && WRITES.has(each.role));
 }
 
-/** Whether a host may hold a scope: it is listed, or a member lives there, and its region is the right one. */
+/**
+ * Whether a host may replicate a scope: it must be a listed replica or host a member. Returns `region` if only its region rules
+ * it out.
+ */
 export function mayHold(host: string, scope: string, { replicas, region, members }: ScopeSettings): 'yes' | 'no' | 'region' {
   if (isLocal(scope)) return 'no';
   const holder = replicas.find((each) => each.host === host) ?? members?.find((each) => each.host === host);
@@ -163,18 +177,18 @@ export function mayHold(host: string, scope: string, { replicas, region, members
   return region === null || holder.region === region ? 'yes' : 'region';
 }
 
-/** All hosts that may. */
+/** Returns all hosts that may replicate the scope. */
 export function holdersOf(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
   const places = new Map<string, string | null>();
   for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!places.has(host)) places.set(host, at);
   return isLocal(scope) ? [] : [...places].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
 }
 
-/** Keys that may write here beside the host's own. */
+/** Whether operations signed by another host's key are accepted in the scope. */
 export function mayAuthor(key: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
   if (isLocal(scope)) return settings.isRelayed === true;
-  // The id of a federation ends with the key of who founded it, so that nobody else can write who is in it.
+  // A federation's id ends with a prefix of its founder's key, so only the founder can write the membership.
   if (scope.startsWith('control/')) return scope.endsWith(`~${key.slice(0, 16)}`);
   if (members !== null) {
     return former.some((each) => each.key === key) || members.some((each) => each.key === key && WRITES.has(each.role));
@@ -186,14 +200,14 @@ function writesTo(key: string, { replicas, authors = [], isRelayed = false }: Sc
   return isRelayed || replicas.some((each) => each.key === key) || authors.includes(key);
 }
 
-/** How many operations of a log count. */
+/** Returns how many operations of a log are valid: all of them, unless the key belongs only to former members. */
 export function counted(key: string, epoch: number, { members, former }: ScopeSettings): number {
   const left = former.filter((each) => each.key === key);
   if (left.length === 0 || members?.some((each) => each.key === key && WRITES.has(each.role)) === true) return Infinity;
   return Math.max(...left.map(({ cuts }) => cuts[epoch] ?? 0));
 }
 
-/** Whether a key may speak for this name in the scope. */
+/** Whether a signing key may attribute its writes in this scope to the agent `named`. */
 export function maySpeakFor(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
   if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === named);

@@ -1,7 +1,9 @@
 /**
- * Records that operations changed and whose engrams were not derived since. That takes longer than taking the operations in, so it is
- * done in portions beside other work. What a host leaves undone when it dies it finds again by a mark that is stored together with the
- * operations: from where on each log is not shown yet.
+ * The queue of records that operations have changed, but whose readable memory entries have not been derived again yet.
+ *
+ * Deriving an entry is slower than applying an operation, so it is done in batches between other work. To survive a crash, a
+ * recovery mark is stored in the same transaction as the operations. For each log, it gives the first sequence number whose
+ * effect has not been derived. Records are identified by the `LocalDot` (operation id) that created them.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
@@ -14,27 +16,28 @@ interface FoldedScope {
   logOf(tag: string): Log | null;
 }
 
-const LOGS_MAX = 4096; // of one mark; where more moved, all is looked at again
+const LOGS_MAX = 4096; // logs in one mark; if more have changed, recovery derives every record again
 
 export class Backlog {
   readonly records: LargeMap<LocalDot, true> = new LargeMap();
+  /** For each log, the first sequence number that has not been derived. */
   readonly #from: Map<Log, number> = new Map();
-  /** Many more, which are looked through when their turn comes. */
+  /** Large sets of further records, iterated lazily after `records` is empty. */
   #more: Iterator<LocalDot>[] = [];
   #all = false;
-  /** The mark that is stored says something else. */
+  /** Whether the stored mark is out of date. */
   #moved = false;
 
   get empty(): boolean {
     return this.records.size === 0 && this.#more.length === 0;
   }
 
-  /** Whether readers know of nothing that was said of this record. */
+  /** Whether the record may still be queued, so that its entry may be stale. */
   has(record: LocalDot): boolean {
     return this.#more.length > 0 || this.records.has(record);
   }
 
-  /** The next record to be looked at, which counts as shown from then on. */
+  /** Removes and returns the next record to derive, or null if the queue is empty. */
   next(): LocalDot | null {
     const [record] = this.records.take() ?? [];
     if (record !== undefined) return record;
@@ -45,25 +48,28 @@ export class Backlog {
     return null;
   }
 
+  /** Queues the record that the operation at `sequence` of `log` changed. */
   note(log: Log, sequence: number, record: LocalDot): void {
     this.records.set(record, true);
     this.#since(log, sequence);
   }
 
-  /** These are to be looked at again, however many; a host that dies looks at them when it is back. */
+  /** Queues any number of records without changing the mark. They are found again when the scope loads after a crash. */
   later(records: Iterator<LocalDot>): void {
     this.#more.push(records);
   }
 
-  /** Nothing that was shown is sure to be as it was. */
+  /** Queues the records and sets the mark to `all`, because any derived entry may be stale. */
   noteAll(records: Iterable<LocalDot>): void {
     this.#more.push(records[Symbol.iterator]());
     this.#moved ||= !this.#all;
     this.#all = true;
   }
 
-  /** The mark as it is to be stored, null for none; undefined: it stands as it is. `open`: something is not shown. `early`: logs with
-   *  operations that will count by themselves, perhaps while the host is down. */
+  /**
+   * Returns the mark to store, null to delete it, or undefined if it is unchanged. `open` means that some entries are still
+   * stale. `early` lists logs with future-dated operations, which take effect by themselves, possibly while the host is down.
+   */
   mark(open: boolean, early: readonly Log[]): Json | undefined {
     for (const log of early) this.#since(log, log.folded);
     if (!open) {
@@ -77,7 +83,7 @@ export class Backlog {
     return this.#from.size === 0 ? null : Object.fromEntries([...this.#from].map(([{ tag }, from]) => [tag, from]));
   }
 
-  /** After a crash: what the mark is about. */
+  /** Refills the queue from a stored mark after a crash. */
   restore(mark: Json, scope: FoldedScope): void {
     if (mark === 'all') return this.noteAll(scope.fold.records());
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {

@@ -1,7 +1,10 @@
 /**
- * Universal memories count once they are agreed to; before, they are somebody's proposal. Where one host stands alone its durable
- * ledger is the agreement. Where several do, the register decides which of two answers to a question is the one, and enough voters
- * sign what it says; a signature is over the words, so that another wording is a proposal again.
+ * Certifies memories of the `universal` scope when no consensus group is configured. Such a memory is only a proposal until a
+ * quorum of voters has signed it.
+ *
+ * A single host signs its own proposals. With several voters, the coordination store decides which of two competing facts wins,
+ * and the voters sign the winner. A signature covers the memory's content (its `statement` hash), so an edit makes it a proposal
+ * again.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
@@ -12,10 +15,14 @@ import type { Reading } from './engram.ts';
 import { type Part, register, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 
+/** The size of the cache of signature checks. */
 const CHECKED_MAX = 10_000;
 
-/** Whether a statement has the votes that these rules ask for; signatures are checked once. `anyReplica`: without voters, any
- *  replica's vote counts, or each new replica of a shared store would add one to every memory. */
+/**
+ * Returns a function that checks whether a statement has a quorum of valid votes. It caches signature checks. With `anyReplica`
+ * and no configured voters, any replica's vote counts. Otherwise each new replica of a shared store would add its own vote to
+ * every memory.
+ */
 export function certifier(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,
   own: Uint8Array,
@@ -42,6 +49,7 @@ export function certifier(
   };
 }
 
+/** The part of the memory actor that casts this host's votes. */
 export class Certificates implements Part {
   readonly name = 'certificate';
   readonly handles: readonly [] = [];
@@ -49,7 +57,7 @@ export class Certificates implements Part {
   readonly #config: MemoryConfig;
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
-  /** What the register is asked about. */
+  /** Activity keys of the coordination store requests in flight. */
   readonly #asked: Set<string> = new Set();
 
   constructor(scopes: Scopes, config: MemoryConfig, primitives: Crypto, keys: KeyPair) {
@@ -59,7 +67,7 @@ export class Certificates implements Part {
     this.#keys = keys;
   }
 
-  /** Each voter looks at every proposal once; what is durable by then is what it signs. */
+  /** Schedules a vote on each new proposal. Voting in a later turn means that the voter signs what has been stored by then. */
   changed({ engrams }: { readonly engrams: readonly memory.EngramRecord[] }, turn: Turn | null): void {
     const { voters } = this.#config;
     if (turn === null || (voters.length > 0 && !voters.includes(hex(this.#keys.publicKey)))) return;
@@ -69,12 +77,12 @@ export class Certificates implements Part {
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
     const engram = this.#scopes.of(id)?.read(id) ?? null;
-    // Nobody agrees to words in a name that is not their author's.
+    // An author shown as `key/...` means that the signing key may not use the name it claimed. Never vote for such a memory.
     if (engram?.proposed !== true || engram.author.startsWith('key/')) return;
     if (this.#config.arbiter === 'ledger') return this.#vote(id, turn);
     if (this.#asked.has(key)) return;
     this.#asked.add(key);
-    // Two answers to one question: the first in the register is the one.
+    // Of two facts with the same subject and relation, the first one written to the coordination store wins.
     const question = engram.subject === null ? id : `${engram.subject}/${engram.relation ?? ''}`;
     turn.out.perform(key, register({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now));
   }

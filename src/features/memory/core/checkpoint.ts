@@ -1,6 +1,7 @@
 /**
- * A signed statement of what a scope is at a frontier: a Merkle root over its records, sorted. A replica at the same frontier can
- * say whether it folded the same. 64-bit digests find a difference; this one rules it out.
+ * Checkpoints of a memory scope: a signed Merkle root over its sorted records, taken at a frontier (the length of every log). A
+ * replica at the same frontier can use one to verify that it derived the same state. The 64-bit digests used in a sync can detect
+ * a difference, but only a checkpoint rules one out cryptographically.
  */
 import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -19,12 +20,15 @@ export interface Checkpoint {
   readonly frontier: Uint8Array;
   readonly root: Uint8Array;
   readonly records: number;
-  /** Who vouches for it: whether that counts is a matter of trust. */
+  /** The signer's public key. The caller decides whether to trust it. */
   readonly author: Uint8Array;
   readonly signature: Uint8Array;
 }
 
-/** What is live of a record: its dot, then every live item with its place, its stamp and its value. The same on every replica. */
+/**
+ * Encodes a record identically on every replica: its id, then the position, timestamp and value of each live (not superseded)
+ * item.
+ */
 export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
   const to = new ByteWriter();
   const { author, epoch, sequence } = scope.dotOf(record);
@@ -47,7 +51,7 @@ function isLive(record: KeptRecord | null): boolean {
   return typeof record === 'number' || (record !== null && record.live.length > 0);
 }
 
-/** Records of which something is live, in the order that all replicas have. */
+/** Returns the records that have live items, in an order that is the same on every replica. */
 export function sortedRecords(scope: Scope): readonly LocalDot[] {
   const sorted: LocalDot[] = [];
   for (const log of scope.logs.toSorted(compareLogs)) {
@@ -62,12 +66,15 @@ export function sortedRecords(scope: Scope): readonly LocalDot[] {
   return sorted;
 }
 
-/** The whole state: equal bytes on replicas that hold equal sets of operations. */
+/** Encodes the whole state. Replicas with the same set of operations produce the same bytes. */
 export function stateBytes(scope: Scope): Uint8Array {
   return concat(...sortedRecords(scope).map((record) => recordBytes(scope, record)));
 }
 
-/** O(records): a `pure` activity where they are many. All that was written must be signed. */
+/**
+ * Creates and signs a checkpoint. All local writes must already be signed. Takes O(records) time, so run it outside the actor's
+ * turn for a large scope.
+ */
 export function makeCheckpoint(scope: Scope, keys: KeyPair): Checkpoint {
   const primitives = scope.options.crypto;
   const range = rangeOf(scope);
@@ -75,7 +82,10 @@ export function makeCheckpoint(scope: Scope, keys: KeyPair): Checkpoint {
   return { ...unsigned, signature: primitives.sign(keys.secretKey, statement(scope.hash, unsigned)) };
 }
 
-/** `forged`: not what its author signed. `other-frontier`: this replica holds other operations and cannot tell. */
+/**
+ * Compares the scope with a checkpoint. `forged` means that the signature is invalid. `other-frontier` means that this replica
+ * has a different set of operations, so the states cannot be compared.
+ */
 export function compareCheckpoint(scope: Scope, checkpoint: Checkpoint): 'same' | 'other-state' | 'other-frontier' | 'forged' {
   if (!isSigned(scope.hash, checkpoint, scope.options.crypto)) return 'forged';
   if (!equalBytes(frontierHash(scope), checkpoint.frontier)) return 'other-frontier';
@@ -90,7 +100,7 @@ export function encodeCheckpoint({ frontier: at, root, records, author, signatur
   return to.taken();
 }
 
-/** Null where these bytes are none. */
+/** Returns null if the bytes are not a well-formed checkpoint. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint | null {
   const from = new ByteReader(bytes.slice());
   const [at, root, author, signature] = [from.raw(32), from.raw(32), from.raw(AUTHOR_BYTES), from.raw(64)];

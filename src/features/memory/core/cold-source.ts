@@ -1,4 +1,7 @@
-/** A `RecordSource` over records that are all in RAM, for an actor that was given its logs and memories in `load`. */
+/**
+ * Builds an in-memory `RecordSource`. The memory actor normally reads its large (cold) tables from the store on demand, and uses
+ * this instead when `load` was given all the records.
+ */
 import type { KeyedValue, RecordSource, StoredRecord } from '../../../core/ports/index.ts';
 
 export function sourceOf(records: Iterable<StoredRecord>): RecordSource {
@@ -27,6 +30,7 @@ export function byKey(a: KeyedValue, b: KeyedValue): number {
   return a.key < b.key ? -1 : 1;
 }
 
+/** Binary search for the first row whose key satisfies the predicate. Returns `rows.length` if none does. */
 function firstWhere(rows: readonly KeyedValue[], holds: (key: string) => boolean): number {
   let [from, to] = [0, rows.length];
   while (from < to) {

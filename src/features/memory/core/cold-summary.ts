@@ -1,23 +1,29 @@
-/** The table `summary`: what a host must know of a scope without loading its logs. It is committed with the scope's operations. */
+/**
+ * The `summary` table: what a host needs to know about a memory scope without loading its operation logs. A summary is committed
+ * in the same transaction as the scope's operations.
+ */
 import { hex } from '../../../core/kernel/index.ts';
 import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
 import type { Log } from './log.ts';
 
-/** Of the actor's records. Version 2 added summaries, the table `watched` and the compact encoding of memories. */
+/**
+ * The format version of the memory actor's records. Version 2 added summaries, the `watched` table and the compact memory
+ * encoding.
+ */
 export const RECORD_VERSION = 2;
 export const SUMMARY_TABLE = 'summary';
 const AUTHORS_MAX = 256; // hosts of one agent; a scope with more is always loaded
 
 export interface ScopeSummary {
   readonly scope: string;
-  /** What this host's key has used of its quota. */
+  /** How much of its quota this host's key has used. */
   readonly operations: number;
   readonly bytes: number;
-  /** The newest stamp that counts. */
+  /** The timestamp of the newest applied operation. */
   readonly stamp: HybridStamp;
-  /** For an agent's scope, the keys that wrote to it. */
+  /** For an agent's scope, the public keys that wrote to it. */
   readonly authors: readonly string[];
-  /** The scope is loaded at every opening, because only its logs tell the whole truth: it has a fork, for example. */
+  /** Whether the scope must be loaded on every start because the summary is not enough, for example when a log has forked. */
   readonly isEager: boolean;
 }
 
@@ -25,7 +31,10 @@ export function emptySummary(scope: string): ScopeSummary {
   return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false };
 }
 
-/** Adds logs that are new or have changed. `before`: this host's usage in logs that are not in RAM. */
+/**
+ * Returns the summary updated for new or changed logs. `own` is this host's key, and `before` is its usage in logs that are not
+ * loaded.
+ */
 export function withLogs(
   summary: ScopeSummary,
   logs: Iterable<Log>,

@@ -1,4 +1,7 @@
-/** The table `watched`: the ids of the memories that the actor acts on by itself, so that opening reads these and no others. */
+/**
+ * The `watched` table: the ids of the memories that the memory actor acts on without a request, such as those that expire. On
+ * startup the actor reads only these and leaves the other memories on disk.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { eachRecord, type Effects, type RecordSource } from '../../../core/ports/index.ts';
 
@@ -13,6 +16,7 @@ export class Watched {
     this.#ids.add(id);
   }
 
+  /** Reads the watched memories from the store, and drops the ids of those that no longer exist. */
   read(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
     const engrams: memory.EngramRecord[] = [];
     for (const id of this.#ids) {
@@ -34,7 +38,7 @@ export class Watched {
     return engrams;
   }
 
-  /** Must see every memory that is stored. */
+  /** Adds or removes the memory's id as needed. Must be called for every memory that is stored. */
   note(engram: memory.EngramRecord, out: Out): void {
     const { id, scope } = engram;
     if (!isWatched(engram)) return this.remove(id, out);
@@ -48,7 +52,7 @@ export class Watched {
   }
 }
 
-/** Memories that an erasure of another one has to reach, that expire, that define a federation, or that are evidence of trust. */
+/** Watches memories that derive from others (an erasure must reach them), expire, define a federation or are trust evidence. */
 function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
   if (origin !== null || sources.length > 0 || expires !== null) return true;
   return scope.startsWith('control/') || relation?.startsWith('trust:') === true;

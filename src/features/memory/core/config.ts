@@ -1,4 +1,4 @@
-/** What a fleet may decide about its memory. What it leaves out is as below. */
+/** The memory actor's configuration, with its defaults and validation. Omitted settings take their values from `DEFAULTS`. */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { DEFAULT_TRUST } from '../trust/index.ts';
@@ -6,39 +6,54 @@ import type { Quota } from './scope.ts';
 import { type ConflictRules, DEFAULT_RULES, rulesProblem } from './conflicts.ts';
 
 export interface MemoryConfig {
-  /** Where a memory goes whose scope nobody named: `instance`, `agent`, `collective/<id>`, `universal`. */
+  /** By memory type, the scope to use when a request names none: `instance`, `agent`, `collective/<id>` or `universal`. */
   readonly defaultScopes: Readonly<Record<memory.MemoryType, string>>;
   readonly conflicts: ConflictRules;
-  /** Relations that have one answer at a time; the same on every host. */
+  /**
+   * Relations that have only one value per subject at a time, so that different values conflict. Must be the same on every host.
+   */
   readonly functional: readonly string[];
   readonly trust: memory.TrustRules;
-  /** How far the word of an author counts at most, whoever reads it, in thousandths; the same on every host. */
+  /** By author, the maximum authority of their memories for any reader, in thousandths. Must be the same on every host. */
   readonly ceilings: Readonly<Record<string, number>>;
-  /** Who may see and do everything on this host: `agent:<realm>/<path>`, `host:<realm>/<host>`. */
+  /** Addresses with full access to this host: `agent:<realm>/<path>` or `host:<realm>/<host>`. */
   readonly operators: readonly string[];
-  /** Where this host stands; null: nowhere that is named. */
+  /** This host's region, or null if it has none. */
   readonly region: string | null;
-  /** How often hosts compare their scopes when nothing changed. */
+  /** How often hosts compare their scopes even if nothing has changed. */
   readonly syncEvery: Millis;
-  /** Where the leaders of federations are found: hosts by name, or a domain whose records name them; null: only who is told. */
+  /**
+   * How to find a federation's leader: a list of host addresses, or a domain whose DNS records list them. If null, each join
+   * request must name the host.
+   */
   readonly discovery: readonly string[] | { readonly domain: string } | null;
-  /** Who is told of conflicts and their ends. */
+  /** Addresses that are notified when a conflict opens or is resolved. */
   readonly listeners: readonly string[];
-  /** How long a person has for an answer; then both sides stay. */
+  /** How long a person has to answer a question about a conflict. After that, both sides are kept. */
   readonly askFor: Millis;
-  /** Whether the activity `memory.on-conflict` is asked about what no rule settles, before a person. */
+  /** Whether conflicts that no rule resolves go to the `memory.on-conflict` activity, which may resolve them or ask a person. */
   readonly handler: boolean;
-  /** What one host may write to one scope; the same on every host. Beyond it nothing more of it is taken, and its operator is told. */
+  /**
+   * How much one host may write to one scope. Further writes are rejected and reported to the operator. Must be the same on every
+   * host.
+   */
   readonly quota: Quota;
-  /** How long what was superseded stays to be read. */
+  /** How long superseded operations are kept before compaction may drop them. */
   readonly retention: Millis;
-  /** Logs are cut without waiting for a host that was away for so long. When it is back it gets the state, and keeps what it said. */
+  /**
+   * Compaction stops waiting for a host that has been absent this long. When it returns, it gets a snapshot and keeps its own
+   * writes.
+   */
   readonly evictAfter: Millis;
-  /** Keys of hosts that certify universal memories, and how many have to; none: this host alone. */
+  /**
+   * Public keys of the hosts that certify universal memories, `quorum` of which must sign. If empty, this host certifies alone.
+   */
   readonly voters: readonly string[];
   readonly quorum: number;
-  /** Where there has to be one answer among hosts: the register that all of them share, or each one's own ledger. Decides which of
-   *  two universal memories holds, and who asks about a conflict. */
+  /**
+   * What decides when hosts need a single answer: the shared coordination store (`register`), or each host for itself (`ledger`).
+   * It picks the winner of two competing universal memories, and the host that handles a conflict.
+   */
   readonly arbiter: 'ledger' | 'register';
 }
 
@@ -63,7 +78,7 @@ export const DEFAULTS: MemoryConfig = {
   arbiter: 'ledger',
 };
 
-/** Why a room cannot be made with this, or null. */
+/** Returns why the configuration is invalid, or null if it is valid. */
 export function configProblem({ defaultScopes, conflicts, quorum, voters, arbiter }: MemoryConfig): string | null {
   if (!defaultScopes.instant.startsWith('instance')) return 'defaultScopes.instant must be an instance scope';
   for (const scope of Object.values(defaultScopes)) {

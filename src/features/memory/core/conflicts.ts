@@ -1,18 +1,21 @@
 /**
- * Conflicts are found, not recorded: each replica that holds the same operations finds the same ones under the same ids, so that
- * notices of them are one notice. A resolution is an operation that supersedes what it saw; what it did not see is a new conflict.
+ * Conflict kinds, the rules that resolve them, and functions that identify a conflict between memories.
  *
- *   value     one field of one memory was written concurrently
- *   belief    the same for the object of a fact, or two facts of one subject and a relation that has one answer at a time
- *   episodic  an account of an episode was rewritten concurrently; two authors who tell it differently are no conflict
- *   skill     two versions improve the same one
+ * Conflicts are derived from operations, not replicated. Replicas with the same operations find the same conflicts with the same
+ * ids, so their notifications can be deduplicated. A resolution is an operation that supersedes the writes that its replica has
+ * seen. A concurrent write that it has not seen opens a new conflict.
+ *
+ *   value     one field of a memory was written concurrently
+ *   belief    a fact's object was written concurrently, or two facts disagree on a single-valued relation of one subject
+ *   episodic  an episode was rewritten concurrently (separate accounts by two authors do not conflict)
+ *   skill     two versions refine the same skill
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Answered, Choice } from './engram.ts';
 import type { Scope } from './scope.ts';
 
-/** What is done without asking, or who is asked. `escalate` asks a person and shows both until the answer. */
+/** How a kind of conflict is resolved. `escalate` asks a person, and shows all sides until they answer. */
 export type ConflictRule = Choice | 'escalate';
 export type ConflictRules = Readonly<Record<memory.ConflictKind, ConflictRule>>;
 
@@ -25,7 +28,7 @@ export const DEFAULT_RULES: ConflictRules = {
 
 const SIDES_MAX = 16;
 
-/** Why these rules cannot be used, or null. */
+/** Returns why the rules are invalid, or null if they are valid. */
 export function rulesProblem(rules: Readonly<Record<string, unknown>>): string | null {
   for (const [kind, rule] of Object.entries(rules)) {
     if (!(memory.CONFLICT_KINDS as readonly string[]).includes(kind)) return `unknown conflict kind ${kind}`;
@@ -39,6 +42,7 @@ export function rulesProblem(rules: Readonly<Record<string, unknown>>): string |
   return null;
 }
 
+/** A detected conflict. Each side is one competing value, with the id of its memory in `engram`. */
 export interface FoundConflict {
   readonly id: string;
   readonly kind: memory.ConflictKind;
@@ -46,19 +50,19 @@ export interface FoundConflict {
   readonly sides: readonly (Answered & { readonly engram: string })[];
 }
 
-/** The kind of a conflict between concurrent revisions of one memory. */
+/** Returns the kind of a conflict between concurrent revisions of one memory. */
 export function kindOf(type: memory.MemoryType, fact: boolean): memory.ConflictKind {
   if (type === 'episodic') return 'episodic';
   return fact && type !== 'procedural' ? 'belief' : 'value';
 }
 
-/** The same for facts about one subject and relation, whatever the case, spacing and Unicode form of the subject. */
+/** Returns a key that groups facts by subject and relation, ignoring the subject's case, spacing and Unicode form. */
 export function factKey(subject: string, relation: string): string {
-  // Upper case first, so that ß equals ss.
+  // Convert to upper case first, so that ß equals ss.
   return `${subject.normalize('NFC').toUpperCase().toLowerCase().replaceAll(/\s+/g, ' ').trim()} ${relation}`;
 }
 
-/** The same for facts that give one answer for one period. */
+/** Returns a key that is equal for facts with the same object and validity period. */
 export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): string {
   return `${validFrom ?? ''} ${validTo ?? ''} ${object ?? ''}`;
 }
@@ -76,7 +80,7 @@ export function representatives<T>(sorted: readonly T[], answerOf: (each: T) => 
   return sorted.filter((each) => first.has(each) || spare-- > 0);
 }
 
-/** Of sides that are newest first; null where there are not two. */
+/** Builds a conflict with a deterministic id from sides sorted newest first. Returns null if there are fewer than two. */
 export function conflictOf(
   scope: Scope,
   kind: memory.ConflictKind,
@@ -89,7 +93,7 @@ export function conflictOf(
   return { id, kind, about, sides: sides.slice(0, SIDES_MAX) };
 }
 
-/** Whether two facts speak of a common time. */
+/** Whether the validity periods of two facts overlap. */
 export function overlap(
   a: { readonly validFrom: number | null; readonly validTo: number | null },
   b: { readonly validFrom: number | null; readonly validTo: number | null },
@@ -97,7 +101,10 @@ export function overlap(
   return (a.validFrom ?? 0) < (b.validTo ?? Infinity) && (b.validFrom ?? 0) < (a.validTo ?? Infinity);
 }
 
-/** The side that a verdict takes, or null where all stay. `own`: the key of who is asked. */
+/**
+ * Returns the side that a verdict selects, or null if it selects no single existing side. `own` is this host's public key, which
+ * defines `local` and `remote`.
+ */
 export function takenSide(conflict: FoundConflict, verdict: memory.Verdict, own: Uint8Array): Answered | null {
   const { sides } = conflict;
   if ('side' in verdict) return sides[verdict.side] ?? null;

@@ -1,6 +1,9 @@
 /**
- * Makes one memory of what was said or seen again and again: it follows from all of them, so it has no more authority than the least
- * of them, and they are put away. In steps, because a scope holds more memories than can be looked at in one turn. Soft: a crash ends it.
+ * Consolidates duplicate memories of a scope into one. The new memory lists the duplicates as its sources, so its authority is at
+ * most the lowest of theirs, and the duplicates are archived.
+ *
+ * A scope can be too large for one turn, so the job is a generator that yields the cost of each step. Jobs are not durable: a
+ * crash ends them.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { mayWrite, wholeName } from './access.ts';
@@ -11,12 +14,14 @@ import { CONSOLIDATED } from './erased-copies.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 
-const STEPS = 20; // memories that are read in one turn: half a millisecond
-const SOURCES_PER_STEP = 8; // it is seen how far each of them counts
-const PUT_AWAY = 3; // as many steps as it takes: it is written, and shown anew
-const SOURCES_MAX = 16; // all of them are read when what follows from them is written
+const STEPS = 20; // cost budget of one turn, in memories read: about half a millisecond
+const SOURCES_PER_STEP = 8; // checking the authority of this many sources costs one step
+const PUT_AWAY = 3; // cost of archiving a memory and deriving its entry again
+const SOURCES_MAX = 16; // duplicates per consolidated memory; writing it reads all of them
+/** The scan stops after this many distinct memories, which bounds the job's RAM. */
 const SEEN_MAX = 200_000;
 
+/** A running consolidation. `turn.at` is updated to the current turn before each step. */
 interface Job {
   readonly turn: { at: Turn };
   readonly steps: Generator<number, void>;
@@ -44,7 +49,7 @@ export class Consolidation implements Part {
     const denied = this.#engrams.rights.refusal(heard, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return no('not-found', `scope ${name} is empty`);
-    // The merged memory would be a proposal, and would archive the agreed one.
+    // The merged memory would be only a proposal, yet it would archive the agreed one.
     if (this.#scopes.get(name)!.isGoverned)
       return no('denied', `a consensus group decides ${name}, so it cannot be consolidated`);
     const key = `${this.name}/${name}`;
@@ -72,7 +77,7 @@ export class Consolidation implements Part {
     const alike = new LargeMap<string, string[]>();
     const groups: string[][] = [];
     const note = (engram: memory.EngramRecord): void => {
-      const said = gistOf(engram) + tagsOf(engram); // tags may tell people or projects apart
+      const said = gistOf(engram) + tagsOf(engram); // tags may distinguish people or projects
       let ids = alike.get(said);
       if (ids === undefined || ids.length === SOURCES_MAX) alike.set(said, (ids = []));
       ids.push(engram.id);
@@ -84,7 +89,7 @@ export class Consolidation implements Part {
       const engram = scope.engram(record);
       yield 1 + Math.ceil((engram?.sources.length ?? 0) / SOURCES_PER_STEP);
       if (engram === null || engram.archived || engram.contested || engram.relation?.startsWith('trust:') === true) continue;
-      if (engram.document !== null) continue; // what it says is more than its text
+      if (engram.document !== null) continue; // equal text does not imply equal documents
       if (engram.type === 'semantic' || engram.type === 'episodic') note(engram);
     }
     for (const ids of groups) {
@@ -95,7 +100,7 @@ export class Consolidation implements Part {
         yield 1;
       }
       if (sources.length < 2) continue;
-      yield STEPS; // in a turn of its own: all of them are read once more
+      yield STEPS; // use up the turn, because the next step reads all sources again
       const joined = this.#join(name, sources, { ...turn.at, ...heard });
       if (joined === null) return;
       yield STEPS;
@@ -103,18 +108,18 @@ export class Consolidation implements Part {
         yield PUT_AWAY;
         this.#scopes.use(name, turn.at.out).archive(id, true, turn.at.now);
       }
-      note({ ...sources[0]!, id: joined }); // hundreds become one in several steps
+      note({ ...sources[0]!, id: joined }); // the result can be merged again, so hundreds become one in several rounds
     }
   }
 
-  /** The id of what follows from all of them; null where nothing can be written any more. */
+  /** Writes the consolidated memory and returns its id, or null if the write is rejected. */
   #join(name: string, all: readonly memory.EngramRecord[], heard: Heard): string | null {
     const { text, subject, relation, object, validFrom, validTo } = all[0]!;
     const tags = [...all[0]!.tags];
     const confidence = Math.max(...all.map((each) => each.confidence));
     const sources = all.map(({ id }) => id);
     const fact = { text, subject, relation, object, validFrom, validTo };
-    const links = all.flatMap((each) => each.links).slice(0, 64); // as many as anybody may say at once; the sources have the rest
+    const links = all.flatMap((each) => each.links).slice(0, 64); // the limit for one write; the sources keep the rest
     const said = { type: 'semantic', ...fact, tags, links, confidence, sources, origin: name + CONSOLIDATED } as const;
     const learned = this.#engrams.learn(heard, name, said);
     return learned.ok ? learned.id! : null;

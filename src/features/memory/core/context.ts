@@ -1,14 +1,15 @@
 /**
- * Builds prompt text from memories within a token budget. Attended notes come first, then skills, facts and episodes, each by rank.
- * Every line says who said it and how sure that is. A memory is whole, unless it is larger than the whole budget.
+ * Builds prompt text from memories within a token budget. Working-memory (`instant`) notes come first, then skills, facts and
+ * episodes, each in rank order. Each recalled line shows its author, status and confidence. A memory is included in full or not
+ * at all, except that one larger than the whole budget is excerpted.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { utf8Length } from '../../../core/protocol/limits.ts';
 
-const BYTES_PER_TOKEN = 3; // prose has four to five, code three: rather a little less than too much
-const EXCERPT_BYTES_MIN = 160; // a shorter one says too little
+const BYTES_PER_TOKEN = 3; // prose has four to five and code three, so this errs toward staying under budget
+const EXCERPT_BYTES_MIN = 160; // a shorter excerpt is not useful
 const EXCERPTS_PER_BUDGET = 3;
-const KEYWORD_CHARS = 5; // enough of a word to find its other forms
+const KEYWORD_CHARS = 5; // this prefix of a word also matches its inflected forms
 
 const SECTIONS = [
   { title: 'Now', type: 'instant' },
@@ -27,7 +28,10 @@ interface Item {
   readonly why: string;
 }
 
-/** `attended` newest first, `found` best first. `gaps` are passed on. */
+/**
+ * Builds the context. `attended` has the working-memory notes, newest first, and `found` the search results, best first. `gaps`
+ * lists reasons why the results may be incomplete, and is copied to the output.
+ */
 export function buildContext(
   tokens: number,
   attended: readonly memory.EngramRecord[],
@@ -79,7 +83,10 @@ function lineOf(text: string, notes: readonly string[]): string {
   return notes.length === 0 ? `- ${text}\n` : `- ${text} (${notes.join('; ')})\n`;
 }
 
-/** The passage with the most matching words, or null if `room` bytes are too few. It leaves room for other memories. */
+/**
+ * Formats the passage with the most matching words, or returns null if the free bytes are too few. An excerpt is capped at a
+ * share of the budget, to leave space for other memories.
+ */
 function excerptLine({ id, text, notes, why }: Item, room: number, budget: number): string | null {
   const all = [...notes, `excerpt of ${id}`];
   const share = Math.max(EXCERPT_BYTES_MIN, Math.floor(budget / EXCERPTS_PER_BUDGET));
@@ -97,7 +104,7 @@ function excerptLine({ id, text, notes, why }: Item, room: number, budget: numbe
   return lineOf(`${start > 0 ? '…' : ''}${excerpt}${start + excerpt.length < text.length ? '…' : ''}`, all);
 }
 
-/** Where the most different keywords occur within three quarters of `span` characters. */
+/** Returns the offset at which the most distinct keywords occur within three quarters of `span` characters. */
 function bestPassage(text: string, why: string, span: number): number {
   const lower = text.toLowerCase();
   const keywords = Array.from(why.matchAll(/"([^"*]+)\*?"/g), ([, word]) => word!.slice(0, KEYWORD_CHARS));

@@ -1,11 +1,14 @@
 /**
- * Merges the compacted part of a log with a peer's. The longer cut wins, and an item in front of both cuts stays live only if it is
- * live in both. A payload that either side erased stays erased.
+ * Merges the compacted prefix of an operation log with a peer's version of it. A compacted prefix (`CutLog`) keeps only some
+ * operations, as rows, each with a bit mask of its items that are still live (not superseded).
  *
- * This is exact because every cut is closed: an operation in front of it supersedes only operations in front of it. So the masks of one
- * side account for all that this side compacted, their intersection accounts for all that either side compacted, and the rest follows
- * the cuts as ordinary operations. Maximum and intersection are commutative, associative and idempotent, so the order in which replicas
- * meet does not matter.
+ * The longer prefix wins. An item that both prefixes cover stays live only if it is live in both. A payload that either side
+ * erased stays erased.
+ *
+ * This is exact because every compaction is closed: a compacted operation supersedes only other compacted operations. One side's
+ * masks therefore reflect everything that it compacted, their intersection reflects what either side compacted, and later
+ * operations are applied as usual. Maximum and intersection are commutative, associative and idempotent, so the order of merges
+ * does not matter.
  */
 import { concat, equalBytes } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
@@ -18,8 +21,9 @@ import type { Scope } from './scope.ts';
 const operation = new OperationReader();
 
 /**
- * Checks a peer's rows as far as that is possible: against the operations that this replica holds itself, and against the signed chain
- * if the peer dropped none. `forked`: the peer compacted another history of the same log.
+ * Verifies a peer's rows as far as possible: against the operations that this replica has, and against the signed hash chain if
+ * the peer dropped none. Returns `forked` if the peer compacted a different history of the same log, and `forged` if a row was
+ * altered.
  */
 export function checkCut(theirs: CutLog, scope: Scope): 'ok' | 'forked' | 'forged' {
   const { crypto: primitives } = scope.options;
@@ -42,7 +46,7 @@ export function checkCut(theirs: CutLog, scope: Scope): 'ok' | 'forked' | 'forge
   return equalBytes(chain, theirs.mark.chain) ? 'ok' : 'forged';
 }
 
-/** `theirs` has passed `checkCut`. The result may hold views of the scope's logs. */
+/** Returns the merged prefix. `theirs` must have passed `checkCut`. The result may share buffers with the scope's logs. */
 export function mergeCut(theirs: CutLog, scope: Scope): CutLog {
   const log = scope.log(theirs.name);
   if (log === null) return theirs;
@@ -58,7 +62,7 @@ export function mergeCut(theirs: CutLog, scope: Scope): CutLog {
   return { ...longer, rows };
 }
 
-/** Whether the log holds a payload that the merged cut no longer has. */
+/** Whether the log has a payload that the merged prefix no longer has. */
 export function dropsPayload(log: Log, merged: CutLog): boolean {
   const kept = new Set(merged.rows.flatMap((row) => (row.stripped ? [] : [row.sequence])));
   for (let sequence = 0; sequence < Math.min(log.length, merged.mark.length); sequence++) {
@@ -71,6 +75,7 @@ function holds(log: Log, sequence: number): boolean {
   return sequence < log.length && log.row(sequence) !== -1;
 }
 
+/** Returns the row with its payload replaced by the payload's hash. */
 function stripped(row: Row, primitives: Crypto): Row {
   if (row.stripped) return row;
   const payload = payloadAt(row);

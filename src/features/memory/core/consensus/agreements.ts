@@ -1,6 +1,9 @@
 /**
- * Certifies universal memories in a consensus group. Every universal memory is a proposal for a slot. A member signs the one that the
- * protocol decides, and a quorum of signatures in the memory's record makes it agreed on every replica that the record reaches.
+ * Certifies memories of the `universal` scope in a consensus group. Every such memory is a proposal for a slot, which is one
+ * instance of Raft, Paxos or PBFT. Each member signs the proposal that the protocol decides. Once the memory's record has a
+ * quorum of signatures, every replica that receives it treats it as agreed.
+ *
+ * A `question` is the subject and relation of a fact. Its decisions form a chain in which each memory replaces the previous one.
  */
 import { type memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
@@ -15,21 +18,21 @@ import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 
 /** The ids of the proposals that this member has neither signed nor seen lose. */
 const PENDING_TABLE = 'consensus-pending';
-/** The id of the group under whose rules the stored memories were derived. */
+/** The id of the group whose rules were used to derive the stored memories. */
 const GROUP_TABLE = 'consensus-group';
 const JOIN_KEY = 'consensus/join';
 const MEMORY_KEY = 'consensus/memory/';
 const ACTIVE_MAX = 8; // slots that this member starts at a time: with more, a busy machine misses PBFT's view timeouts
 const INQUIRE_MS: Millis = 2000;
 
-/** What a member knows of one proposal. */
+/** The status of one proposal, as this member knows it. */
 export interface Standing {
   readonly isAgreed: boolean;
-  /** The members whose signature it has. */
+  /** The members whose signatures the proposal has. */
   readonly signers: readonly string[];
   /** If another proposal was decided instead: the latest decided memory about the subject. */
   readonly winner: string | null;
-  /** What keeps it from being decided, where that is known. */
+  /** Known problems that prevent a decision. */
   readonly obstacles: readonly string[];
 }
 
@@ -41,14 +44,15 @@ export class Agreements implements Part {
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
   readonly #slots: Slots;
-  /** False after a restore without the signing key. It then only checks the members' signatures. */
+  /** False after a restore without the signing key. The host then only verifies the members' signatures. */
   readonly #isMember: boolean;
-  /** By id: the undecided slot that the proposal waits for, or null if it has not been looked at. */
+  /** By proposal id, the undecided slot that it waits for, or null if it has not been processed yet. */
   readonly #pending: Map<string, string | null> = new Map();
+  /** By slot, the ids of the proposals that wait for its decision. */
   readonly #waiting: Map<string, Set<string>> = new Map();
   /** Slots that wait for one of the active ones to end. */
   readonly #queued: Set<string> = new Set();
-  /** Members whose last message named another group. */
+  /** Members whose last message had a different group id. */
   readonly #misconfigured: Set<string> = new Set();
   #hasJoined = false;
 
@@ -105,7 +109,7 @@ export class Agreements implements Part {
     this.#proceed(key.slice(SLOT_KEY.length), turn);
   }
 
-  /** The ids of the memories that were decided about a question, oldest first. */
+  /** Returns the ids of the memories that were decided for a question, oldest first. */
   chain(question: string): readonly string[] {
     const ids = new Set<string>();
     for (let last: string | null = null; ;) {
@@ -121,7 +125,7 @@ export class Agreements implements Part {
     return found !== null && this.#slots.decision(slotOf(this.#group, found.proposal.question, id)) !== null;
   }
 
-  /** Null if there is no such universal memory. */
+  /** Returns the proposal's status, or null if there is no such universal memory. */
   standing(id: string): Standing | null {
     const found = this.#find(id);
     if (found === null) return null;
@@ -140,7 +144,7 @@ export class Agreements implements Part {
     };
   }
 
-  /** The memories from before the group were certified under other rules, and become proposals. */
+  /** Derives all universal memories again. Those certified before the group existed become proposals. */
   #join({ out }: Turn): void {
     for (const name of this.#scopes.withParts('universal'))
       if (this.#scopes.get(name) !== null) this.#scopes.use(name, out).lookAgain();
@@ -157,37 +161,39 @@ export class Agreements implements Part {
       return null;
     }
     this.#misconfigured.delete(source);
-    // Members start their queued slots in different orders, and would otherwise wait for each other.
+    // Start a queued slot when another member runs it. Members start slots in different orders and would otherwise deadlock.
     if (this.#queued.has(message.slot)) this.#start(message.slot, heard);
     this.#slots.receive(from, message, heard);
     this.#proceed(message.slot, heard);
     return null;
   }
 
+  /** Advances one proposal: waits for or starts its slot, signs it if it won, or drops it. */
   #consider(id: string, turn: Turn): void {
     const found = this.#find(id);
     if (found === null || !this.#isMember) return this.#finish(id, turn);
     const { scope, engram, proposal } = found;
     const { question, replaces, statement } = proposal;
     const slot = slotOf(this.#group, question, replaces);
-    // The signatures prove the decision, also to a member that has lost its votes.
+    // A quorum of signatures proves the decision, even to a member that has lost its voting state.
     const isNews = !engram.proposed && this.#slots.decision(slot) === null;
     if (isNews && this.#signers(scope, id, proposal).length >= this.#group.quorum) {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
       this.#proceed(slot, turn);
     }
-    // It arrived after its replacement, or a replica restored it.
+    // Archive a replaced memory that arrived after its replacement, or that a replica restored.
     if (!engram.archived && this.isReplaced(id)) this.#scopes.use(scope.name, turn.out).archive(id, true, turn.now);
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
-      // This member has missed a decision, and its memory may have been erased since.
+      // This member missed an earlier decision in the chain. Ask for it, because that memory may have been erased and never
+      // arrive.
       const missing = slotOf(this.#group, question, chain.at(-1) ?? null);
       this.#wait(id, missing, turn);
       this.#slots.inquire(missing, turn);
       return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
     }
     const decided = this.#slots.decision(slot);
-    // An archived memory does not compete, or an import of a fact's history could decide on an old value.
+    // An archived memory does not compete. Otherwise, importing a fact's history could get an old value decided.
     if (decided === null && !engram.archived) {
       this.#wait(id, slot, turn);
       if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
@@ -210,6 +216,7 @@ export class Agreements implements Part {
     this.#wake(slot, turn);
   }
 
+  /** Wakes the proposals of a slot if it is decided, and starts queued slots while there is capacity. */
   #proceed(slot: string, turn: Turn): void {
     this.#wake(slot, turn);
     for (const next of this.#queued) {
@@ -243,7 +250,7 @@ export class Agreements implements Part {
     if (this.#pending.delete(id)) turn.out.put(PENDING_TABLE, id, null);
   }
 
-  /** The replaced memory is archived first, so that no replica shows both as agreed. */
+  /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
     const replaced = replaces === null ? null : this.#find(replaces);
     if (replaced !== null && !replaced.engram.archived) this.#scopes.use(replaced.scope.name, out).archive(replaces!, true, now);

@@ -1,6 +1,7 @@
 /**
- * A consensus group, and what its members decide. The decisions about one subject form a chain of slots: the first slot decides the
- * first fact, and the slot after each winner decides which fact replaces it.
+ * Defines a consensus group for universal memories, and the proposals that it decides. A slot is one instance of the protocol.
+ * The decisions about one subject form a chain of slots: the first slot decides the first fact, and each later one decides which
+ * fact replaces the previous winner.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, hex, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -12,16 +13,16 @@ export const REPLACES = 'consensus:replaces';
 export type Protocol = 'raft' | 'paxos' | 'pbft';
 
 export interface Group {
-  /** A hash of the rest. It is part of everything that members sign. */
+  /** A hash of the other fields. It is part of everything that members sign. */
   readonly id: string;
   readonly protocol: Protocol;
-  /** In the order of their keys. */
+  /** Sorted by public key. */
   readonly members: readonly { readonly host: string; readonly key: string }[];
   readonly quorum: number;
 }
 
 export interface Proposal {
-  /** What it is about. Proposals with the same question and the same `replaces` compete. */
+  /** What the proposal is about. Proposals with the same `question` and `replaces` compete for one slot. */
   readonly question: string;
   readonly replaces: string | null;
   /** The hash that members sign. */
@@ -33,7 +34,10 @@ export function makeGroup(protocol: Protocol, cards: Group['members'], quorum: n
   return { id: hashOf(['skein memory group 1', protocol, members, quorum]), protocol, members, quorum };
 }
 
-/** -1 if it is no member. The same key under another address has another store, which lacks the member's votes. */
+/**
+ * Returns the host's index in the group, or -1 if it is not a member. The address must match as well as the key, because the same
+ * key under another address has a different store, without the member's votes.
+ */
 export function memberIndex({ members }: Group, host: string, publicKey: Uint8Array): number {
   return members.findIndex((each) => each.host === host && each.key === hex(publicKey));
 }
@@ -46,7 +50,10 @@ export function proposalOf(group: Group, engram: memory.EngramRecord): Proposal 
   return { question, replaces, statement: hashOf(['skein memory consensus 1', group.id, id, replaces, content]) };
 }
 
-/** Null for a memory that competes with no other. The subject of a verification is an agent, which can have many. */
+/**
+ * Returns the key on which facts compete, or null for a memory that competes with no other. Trust evidence never competes,
+ * because its subject is an agent, which can have many verifications.
+ */
 export function questionOf({ subject, relation }: Pick<memory.EngramRecord, 'subject' | 'relation'>): string | null {
   return subject === null || relation?.startsWith('trust:') === true ? null : `fact ${factKey(subject, relation ?? 'is')}`;
 }
@@ -55,7 +62,7 @@ export function slotOf(group: Group, question: string, replaces: string | null):
   return hashOf([group.id, question, replaces]);
 }
 
-/** It differs between slots, so that a member that is down delays only some of them. */
+/** Returns the PBFT primary of view 0. It varies by slot, so that a member that is down delays only some slots. */
 export function firstPrimaryOf(group: Group, slot: string): number {
   return Number.parseInt(slot.slice(0, 8), 16) % group.members.length;
 }

@@ -1,26 +1,27 @@
-/** One replica's part in deciding one value, whichever protocol does it. */
+/** The interface that Paxos and PBFT share: one replica's state machine for deciding a single value. */
 import type { Millis, Random } from '../../../../core/kernel/index.ts';
 
 export interface Instance<Message> {
   readonly decided: string | null;
   /** When `tick` has work to do, or null if it has none. */
   readonly deadline: Millis | null;
-  /** Offers a value that this replica has checked. `isOwn`: it was first proposed here. */
+  /** Proposes a value that this replica has validated. `isOwn` is true if the value originated on this replica. */
   propose(value: string, isOwn: boolean, now: Millis): void;
-  /** Messages may be lost, repeated and reordered. */
+  /** Handles a message from the member with index `from`. Messages may be lost, duplicated and reordered. */
   receive(from: number, message: Message, now: Millis): void;
   tick(now: Millis): void;
-  /** Sends the decision, if there is one. */
+  /** Sends the decision to a member, if there is one yet. */
   announce(to: number): void;
 }
 
+/** What an instance needs from its host: the group's shape, randomness, storage and transport. */
 export interface Environment<State, Message> {
-  /** The number of members, and this replica's position among them. */
+  /** The number of members. `self` is this replica's index among them. */
   readonly size: number;
   readonly self: number;
   readonly quorum: number;
   readonly random: () => Random;
-  /** What one call of the instance saves must be durable before anything that it sends leaves. */
+  /** Stores the state. What a call saves must be durable before any message from the same call is sent. */
   readonly save: (state: State) => void;
   readonly send: (to: number, message: Message) => void;
 }

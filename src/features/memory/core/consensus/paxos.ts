@@ -1,6 +1,6 @@
 /**
- * Single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each replica is proposer, acceptor and learner. It tolerates crashes and
- * an unreliable network, but no member that lies or loses its saved state.
+ * Single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each replica is proposer, acceptor and learner. It tolerates crashes
+ * and an unreliable network, but not a member that is malicious or loses its saved state.
  */
 import type { memoryConsensus } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
@@ -13,7 +13,7 @@ const RETRY_MS: Millis = 250;
 const RETRY_MS_MAX: Millis = 2000;
 
 export interface PaxosState {
-  /** Ballots start at `size`, so 0 is none. */
+  /** The highest ballot promised. Ballots start at the group's size, so 0 means none. */
   readonly promised: number;
   readonly accepted: Accepted | null;
   readonly decided: string | null;
@@ -46,7 +46,10 @@ export class Paxos implements Instance<Message> {
     return this.#state.decided;
   }
 
-  /** Another replica's proposal waits, so that its proposer usually finishes without a competing ballot. */
+  /**
+   * Proposes a value. One that originated on another replica is delayed, so that its proposer usually finishes without a
+   * competing ballot.
+   */
   propose(value: string, isOwn: boolean, now: Millis): void {
     if (this.decided !== null || this.#candidate !== null) return;
     this.#candidate = value;
@@ -73,7 +76,7 @@ export class Paxos implements Instance<Message> {
     else this.#decide(message.value);
   }
 
-  /** The replica's own promise saves the ballot, so it never leads the same one twice. */
+  /** Starts phase 1 with a new ballot. The replica's promise to itself saves the ballot, so it never leads the same one twice. */
   #begin(now: Millis): void {
     const { size, self } = this.#environment;
     const round = Math.floor(Math.max(this.#state.promised, this.#highestSeen) / size) + 1;
@@ -119,7 +122,7 @@ export class Paxos implements Instance<Message> {
     this.#attempt = null;
   }
 
-  /** Randomized, so that competing proposers stop preempting each other. */
+  /** Returns the retry delay. It is randomized, so that competing proposers stop preempting each other. */
   #backoff(): Millis {
     const base = Math.min(RETRY_MS * (this.#attempts + 1), RETRY_MS_MAX);
     return base + this.#environment.random().below(base);

@@ -1,6 +1,7 @@
 /**
  * PBFT for one value (Castro and Liskov, "Practical Byzantine Fault Tolerance", 1999), with signatures and view change. Of 3f + 1
- * members, f may do anything. There is no log, so there are no sequence numbers or checkpoints, and the primary sends a prepare too.
+ * members, f may be Byzantine. There is no log, so there are no sequence numbers or checkpoints. Unlike in the paper, the primary
+ * also sends a prepare.
  */
 import type { memoryConsensus } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
@@ -12,7 +13,7 @@ type Message = memoryConsensus.PbftMessage;
 type PrePrepare = Extract<Message, { type: 'pre-prepare' }>;
 type Vote = Extract<Message, { type: 'prepare' | 'commit' }>;
 
-/** View v may take v + 1 times as long, so that a slow network is eventually given enough time. */
+/** The base view timeout. View v gets v + 1 times as long, so that a slow network is eventually given enough time. */
 const VIEW_MS: Millis = 1000;
 const RESEND_MS: Millis = 400;
 const RESEND_MS_MAX: Millis = 2000;
@@ -21,13 +22,13 @@ export interface PbftState {
   readonly view: number;
   /** This replica's messages in this view. They are resent, and never contradicted. */
   readonly sent: readonly Message[];
-  /** The prepares of the latest view in which it sent a commit. */
+  /** The prepare certificate of the latest view in which this replica sent a commit. */
   readonly prepared: Certificate | null;
   /** The commits that prove the decision. */
   readonly decided: Certificate | null;
 }
 
-/** `sign` and `verify` must bind the text to this instance. */
+/** `sign` and `verify` must bind the text to this instance, so that a signature cannot be replayed in another. */
 export interface PbftEnvironment extends Environment<PbftState, Message> {
   /** The primary of view 0. */
   readonly firstPrimary: number;
@@ -39,7 +40,7 @@ export function faultsTolerated(size: number): number {
   return Math.floor((size - 1) / 3);
 }
 
-/** The smallest quorum of which any two share an honest member: 2f + 1 of 3f + 1. */
+/** Returns the smallest quorum size at which any two quorums share an honest member: 2f + 1 of 3f + 1. */
 export function byzantineQuorum(size: number): number {
   return Math.ceil((size + faultsTolerated(size) + 1) / 2);
 }
@@ -56,10 +57,13 @@ export class Pbft implements Instance<Message> {
   readonly #environment: PbftEnvironment;
   #state: PbftState;
   readonly #candidates: Set<string> = new Set();
-  /** Only each member's latest message of a type is kept, so a faulty member cannot fill the memory. */
+  /** Only each member's latest message of a type is kept, so a faulty member cannot exhaust RAM. */
   readonly #votes: Readonly<Record<Vote['type'], Map<number, Vote>>> = { prepare: new Map(), commit: new Map() };
   readonly #viewChanges: Map<number, ViewChange> = new Map();
-  /** The valid pre-prepare of this view. `isCarried`: an earlier view prepared its value, so honest members have checked it. */
+  /**
+   * The value of this view's valid pre-prepare. `isCarried` means that an earlier view prepared it, so honest members have
+   * checked it.
+   */
   #offer: { readonly value: string; readonly isCarried: boolean } | null = null;
   #viewEnds: Millis | null = null;
   #resendAt: Millis | null = null;
@@ -101,7 +105,8 @@ export class Pbft implements Instance<Message> {
 
   receive(from: number, message: Message, now: Millis): void {
     if (this.decided !== null) {
-      // A commit usually crosses the decision on its way. A member that is stuck also resends something else.
+      // Tell a lagging member the decision, but not in reply to a commit, which is usually just late. A member that is stuck also
+      // resends other messages.
       if (message.type !== 'decided' && message.type !== 'commit') this.announce(from);
       return;
     }
@@ -124,7 +129,10 @@ export class Pbft implements Instance<Message> {
     return message.type !== 'pre-prepare' || (from === this.#primaryOf(view) && this.#isNewView(message));
   }
 
-  /** A quorum has entered the view, and the value is that of the latest prepared certificate among them, if there is one. */
+  /**
+   * Validates a pre-prepare: a quorum must have entered the view, and the value must match their latest prepared certificate, if
+   * any.
+   */
   #isNewView({ view, value, viewChanges }: PrePrepare): boolean {
     if (view === 0) return viewChanges.length === 0;
     if (!this.#isQuorum(viewChanges)) return false;
@@ -159,15 +167,15 @@ export class Pbft implements Instance<Message> {
     } else this.#votes[message.type].set(from, message);
   }
 
-  /** Takes every step that the messages so far allow. */
+  /** Takes every protocol step that the messages received so far allow. */
   #advance(now: Millis): void {
     if (this.decided !== null) return;
     const { size, self, quorum } = this.#environment;
-    // Of f + 1 members in later views, at least one is honest.
+    // Join a later view once f + 1 members are in it, because at least one of them is honest.
     const joined = this.#viewReachedBy(faultsTolerated(size) + 1);
     if (joined > this.#state.view) this.#enterView(joined);
     const { view } = this.#state;
-    // The timer waits for a quorum, so that an isolated replica does not run ahead of the others.
+    // The view timer starts only once a quorum is in the view, so that an isolated replica does not run ahead of the others.
     const hasBegun = this.#viewReachedBy(quorum) >= view;
     if (hasBegun && this.#candidates.size > 0) this.#viewEnds ??= now + VIEW_MS * (view + 1);
     if (this.#primaryOf(view) === self && !this.#hasSent('pre-prepare')) this.#prePrepare(view);
@@ -211,7 +219,7 @@ export class Pbft implements Instance<Message> {
     this.#broadcast({ type, view, value, signature: this.#environment.sign(voteText(type, view, value)) });
   }
 
-  /** A quorum is more than half of the members, so their latest votes form at most one certificate. */
+  /** Returns a certificate if a quorum voted alike. A quorum is a majority, so the members' latest votes form at most one. */
   #certificate(type: Vote['type']): Certificate | null {
     const { quorum } = this.#environment;
     if (this.#votes[type].size < quorum) return null;

@@ -1,4 +1,8 @@
-/** Runs the group's protocol for each slot: stores its state, and connects it to the host's messages, timers and coordination store. */
+/**
+ * Runs the consensus group's protocol for each slot (one single-value decision), stores its state, and connects it to the host's
+ * messages and timers. Paxos and PBFT run in this process. For Raft, the decision is delegated to the "engine": the coordination
+ * store in NATS JetStream.
+ */
 import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -11,16 +15,16 @@ import { Pbft, type PbftState } from './pbft.ts';
 
 /** By slot: a `PaxosState`, a `PbftState`, or for Raft `{ decided }`. */
 export const SLOT_TABLE = 'consensus-slot';
-/** Starts the keys of a slot's timer and activity. */
+/** The prefix of a slot's timer and activity keys. */
 export const SLOT_KEY = 'consensus/slot/';
-const IDLE_MAX = 1024; // instances that only other members have spoken of; dropping one is like restarting it
+const IDLE_MAX = 1024; // instances that only other members have started; evicting one is like restarting it
 const VERIFIED_MAX = 4096;
 const ENGINE_RETRY_MS: Millis = 500;
 
 type Message = memoryConsensus.PaxosMessage | memoryConsensus.PbftMessage;
 
 export class Slots {
-  /** Why the Raft engine did not answer the last request, or null. */
+  /** Why the last request to the Raft engine failed, or null if it succeeded. */
   engineProblem: string | null = null;
   readonly #group: Group;
   readonly #self: number;
@@ -30,9 +34,9 @@ export class Slots {
   readonly #instances: Map<string, Instance<Message>> = new Map();
   /** The slots that this replica is trying to decide, each with its first candidate. */
   readonly #active: Map<string, string> = new Map();
-  /** The same signatures recur in every certificate of a view change. */
+  /** A cache of verified signatures. The same ones recur in every certificate of a view change. */
   readonly #verified: Set<string> = new Set();
-  /** The turn in which an instance is being called. */
+  /** The current turn, for the callbacks that an instance makes. */
   #turn!: Turn;
 
   constructor(group: Group, self: number, primitives: Crypto, keys: KeyPair) {
@@ -67,20 +71,23 @@ export class Slots {
     else if (isFirst) this.#askEngine(slot, value, turn);
   }
 
-  /** Takes a decision that is proved otherwise. PBFT keeps asking, because it has to pass on the commits. */
+  /**
+   * Records a decision that was proved outside the protocol. Ignored for PBFT, which needs the commit certificate to pass on to
+   * others.
+   */
   learn(slot: string, value: string, { out }: Turn): void {
     if (this.#group.protocol === 'pbft') return;
     this.#save(slot, { promised: 0, accepted: null, decided: value } satisfies PaxosState, out);
     this.abandon(slot);
   }
 
-  /** Stops trying. The saved state stays, and still answers the other members. */
+  /** Stops trying to decide the slot. Its saved state is kept and used to answer other members. */
   abandon(slot: string): void {
     this.#active.delete(slot);
     this.#instances.delete(slot);
   }
 
-  /** Asks for a decision without proposing anything. */
+  /** Asks for the slot's decision without proposing a value. */
   inquire(slot: string, turn: Turn): void {
     if (this.#group.protocol === 'raft') {
       if (!this.#active.has(slot)) this.#askEngine(slot, null, turn);
@@ -112,7 +119,7 @@ export class Slots {
     this.abandon(slot);
   }
 
-  /** The first value that the engine commits under a key stays. */
+  /** Proposes a value to the Raft engine, or only reads if it is null. The first value committed under a key is final. */
   #askEngine(slot: string, value: string | null, { now, out }: Turn): void {
     const key = `memory/consensus/${slot}`;
     out.perform(SLOT_KEY + slot, register({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now));
@@ -141,7 +148,7 @@ export class Slots {
       send: (to, message) => this.#send(to, { slot, [protocol]: message }, this.#turn),
     };
     if (protocol === 'paxos') return new Paxos(environment, saved as PaxosState | null);
-    // The slot's hash covers the group.
+    // Signatures include the slot id, which is a hash that also covers the group.
     const bytesOf = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
     const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, bytesOf(text)));
     const verify = (member: number, text: string, signature: string): boolean => {
