@@ -1,16 +1,19 @@
 /**
- * Cutting logs: what every member holds and what is superseded need not be kept. Of the operations before a frontier that all
- * acknowledged, only those with something live stay, as rows without their neighbours. What they say can then no longer be checked by the chain,
- * so it is taken from the own store, or from a peer's snapshot (`cut-merge`).
+ * Compacts the operation logs of a memory scope, and encodes the compacted prefix of a log.
  *
- *   log    ○ ● ○ ○ ● ○ ○ ┊ ● ○ ●      ● live    ┊ stable, and a signature ends there
- *   cut      ●     ●     ┊ ● ○ ●      the last one before the line stays too, without its words: the next ones count from its stamp
+ * An operation is stable once every replica has it. Of the stable operations, only those with a live (not superseded) item need
+ * to be kept. They are kept as rows, without their neighbours, so the log's hash chain can no longer verify them. Rows are
+ * therefore read only from the host's own store or from a peer's snapshot (see `cut-merge.ts`).
  *
- * The frontier has to be closed: nothing before it speaks of something behind it. Else the operation that does, and what follows it
- * in its log, stays.
+ *   before   ○ ● ○ ○ ● ○ ○ ┊ ● ○ ●      ● live    ○ superseded
+ *   after      ●     ●     ┊ ● ○ ●      ┊ compaction point: stable, and at the end of a signed batch
  *
- *   a cut log   author · epoch · length · chain · signature · logs that it names · rows, each: sequence · mask · ms · count · 8 bytes
- *               of the chain · whether its payload was erased · length · header and payload
+ * The last operation before the point is always kept (without its payload if superseded), because later timestamps are relative
+ * to it. The compaction must be closed: no compacted operation may refer to an uncompacted one. If one does, its log's compaction
+ * point moves back before it.
+ *
+ *   compacted log   author · epoch · length · chain · signature · referenced logs · rows
+ *   row             sequence · mask · ms · count · 8 bytes of the chain · erased flag · length · header and payload
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
@@ -20,26 +23,32 @@ import { type Log, type Mark, type Rows, SIGNATURE_BYTES, use } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 
+/** The mask that covers all items of an operation. */
 const ALL = 0xffff_ffff;
 
-/** One cut, in steps: reads so many operations at a time, and changes nothing before it read all of them. */
+/**
+ * One incremental compaction. It reads a limited number of operations per step, and changes no log until it has read all of them.
+ */
 export class Cut {
   readonly #scope: Scope;
-  /** Signatures to cut at; what is written meanwhile may make the log forget them. */
+  /** The compaction point of each log. The signature is kept here because a concurrent write may make the log discard it. */
   readonly #ends: Map<Log, Mark> = new Map();
+  /** By operation, the mask of its items that compacted operations supersede. */
   #dead: LargeMap<LocalDot, number> = new LargeMap();
   readonly #operation = new OperationReader();
-  /** Deletes, by the record that is gone. */
+  /** The delete operation of each deleted record. */
   readonly #deleted: Map<LocalDot, LocalDot> = new Map();
   readonly #alone: boolean;
-  /** Operations that could go, in all logs. */
+  /** The number of operations that are eligible for compaction, in all logs. */
   readonly ripe: number;
-  /** Operations that went or became rows. */
+  /** The number of operations that were dropped or turned into rows. */
   dropped = 0;
   readonly #work: Generator<void, void>;
 
-  /** `stable`: how many operations of a log every member holds. `portion`: with how many it is content, the oldest logs first. `alone`:
-   *  no other replica has ever spoken of what is deleted here, so that not even the delete has to stay. */
+  /**
+   * `stable` returns how many operations of a log every replica has. `portion` is roughly how many to compact, oldest logs first.
+   * `alone` means that no other replica can refer to the scope's records, so tombstones can be dropped too.
+   */
   constructor(
     scope: Scope,
     stable: (log: Log) => number,
@@ -59,14 +68,14 @@ export class Cut {
     this.#work = this.#run();
   }
 
-  /** Operations that would go or become rows. */
+  /** The number of operations that this compaction would drop or turn into rows. */
   get size(): number {
     let size = 0;
     for (const [log, { length }] of this.#ends) size += length - log.base;
     return size;
   }
 
-  /** True when it is done. */
+  /** Processes up to this many operations. Returns true when the compaction has finished. */
   step(operations: number): boolean {
     for (let left = operations; left > 0; left--) if (this.#work.next().done === true) return true;
     return false;
@@ -80,7 +89,7 @@ export class Cut {
     for (const [record, dot] of this.#deleted) this.#bury(record, dot);
     const rows = new Map<Log, Rows>();
     for (const [log, { length }] of this.#ends) rows.set(log, yield* this.#rows(log, length));
-    // Somebody was revoked or frozen since: the next cut will know.
+    // Give up if an author was revoked or a log was frozen in the meantime. The next compaction takes that into account.
     const stands = [...this.#ends].every(([{ foldable, folded }, { length }]) => length <= Math.min(foldable, folded));
     if (!stands || this.#scope.refolding) return;
     this.dropped = this.size;
@@ -88,7 +97,7 @@ export class Cut {
     for (const log of this.#ends.keys()) this.#scope.fold.noteCut(log);
   }
 
-  /** To the last signature that is not behind `length`. */
+  /** Sets the log's compaction point to its last signature at or before `length`. */
   #limit(log: Log, length: number): void {
     const most = Math.min(length, log.folded, log.frozenAt ?? length);
     const end = log.marks.findLast((each) => each.length <= most);
@@ -96,7 +105,10 @@ export class Cut {
     else this.#ends.delete(log);
   }
 
-  /** What operations in front of the line supersede. False where one speaks of what is not stable: the line of its log is nearer now. */
+  /**
+   * Collects what the operations to be compacted supersede. If one refers to an operation that is not being compacted, moves its
+   * log's compaction point back and returns false, so that the caller starts again.
+   */
   *#read(): Generator<void, boolean> {
     for (const [log, { length }] of this.#ends) {
       for (const sequence of log.kept) yield void this.#note(log, sequence);
@@ -110,6 +122,7 @@ export class Cut {
     return true;
   }
 
+  /** Records what one operation supersedes. Returns false if it refers to an operation beyond a compaction point. */
   #note(log: Log, sequence: number): boolean {
     const operation = this.#operation;
     log.read(sequence, operation);
@@ -130,6 +143,7 @@ export class Cut {
     return true;
   }
 
+  /** Drops a deleted record entirely if its tombstone `dot` is all that is still live. */
   #bury(record: LocalDot, dot: LocalDot): void {
     const live = this.#scope.fold.record(record)?.live;
     if (live?.length !== 2 || live[0] !== dot) return;
@@ -137,7 +151,7 @@ export class Cut {
     this.#scope.fold.forget(record);
   }
 
-  /** Whether the operation at hand supersedes something in the rows of a log that this cut leaves as it is. */
+  /** Whether the operation just read supersedes an existing row of a log that this compaction does not change. */
   #holds(log: Log): boolean {
     const { recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const isRow = (number: number, sequence: number): boolean => {
@@ -149,7 +163,7 @@ export class Cut {
     return false;
   }
 
-  /** Sequences that stay as rows, each with its items that are live. */
+  /** Selects the operations to keep as rows, each with the mask of its live items. */
   *#rows(log: Log, end: number): Generator<void, Rows> {
     const kept: number[] = [];
     const masks: number[] = [];
@@ -158,7 +172,8 @@ export class Cut {
     const keep = (sequence: number, items: number): void => {
       const dot = dotOf(log.index, sequence);
       const mask = (items & ~(this.#dead.get(dot) ?? 0)) >>> 0;
-      // When a memory began is known from its first operation alone; and what was cut before stays superseded by what names it.
+      // Also keep the operation that created a live record, because it has the creation time, and any operation that supersedes a
+      // row of an earlier compaction, so that the row stays superseded.
       const begins = this.#operation.creates && (this.#scope.fold.record(dot)?.live.length ?? 0) > 0;
       if (mask === 0 && !begins && !this.#holds(log) && sequence !== end - 1) return;
       if (mask === 0) bare.add(sequence);
@@ -179,14 +194,14 @@ export class Cut {
   }
 }
 
-/** An operation that stays in front of a cut. */
+/** An operation that is kept in the compacted prefix of a log. */
 export interface Row {
   readonly sequence: number;
-  /** Its items that no operation in front of the cut supersedes. */
+  /** The bit mask of its items that no compacted operation supersedes. `ms` and `count` are its hybrid timestamp. */
   readonly mask: number;
   readonly ms: number;
   readonly count: number;
-  /** The first eight bytes of the chain after it. */
+  /** `low` and `high` are the first eight bytes of the hash chain after this operation. */
   readonly low: number;
   readonly high: number;
   /** Whether the payload is replaced by its hash. */
@@ -195,18 +210,18 @@ export interface Row {
   readonly bytes: Uint8Array;
 }
 
-/** The compacted part of a log, independent of any scope. */
+/** The compacted prefix of a log, independent of any scope. */
 export interface CutLog {
   readonly name: LogName;
-  /** The author's signature at the cut. */
+  /** The author's signature at the compaction point. */
   readonly mark: Mark;
-  /** The logs that the compacted operations named, in order. */
+  /** The logs that the compacted operations referred to, in order of first reference. */
   readonly named: readonly LogName[];
-  /** Ascending. The last operation in front of the cut is always among them. */
+  /** In ascending order. Always includes the last operation before the compaction point. */
   readonly rows: readonly Row[];
 }
 
-/** An operation that the log still holds, as a row. The bytes are a view of the log's. */
+/** Returns an operation of the log as a row. The row shares the log's buffer. */
 export function rowOf(log: Log, sequence: number, mask: number): Row {
   const row = log.row(sequence);
   return {
@@ -221,7 +236,7 @@ export function rowOf(log: Log, sequence: number, mask: number): Row {
   };
 }
 
-/** The compacted part of a log. Valid until the log changes. */
+/** Returns the compacted prefix of a log. The result is valid until the log changes. */
 export function cutOf(scope: Scope, log: Log): CutLog {
   const [mark] = log.marks;
   assert(log.base > 0 && mark?.length === log.base, 'the log has not been compacted');
@@ -233,7 +248,7 @@ export function cutOf(scope: Scope, log: Log): CutLog {
   };
 }
 
-/** What of a log stands for the operations that were cut. */
+/** Encodes the compacted prefix of a log. */
 export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
   const { name, mark, named, rows } = cutOf(scope, log);
   to.raw(name.author);
@@ -256,13 +271,16 @@ export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
   }
 }
 
-/** Reads a cut log from the scope's own store. All cut logs first, then `fold.clear`, then what follows them. */
+/**
+ * Restores a compacted prefix from the host's own store. Read all prefixes first, then call `fold.clear`, then load later
+ * operations.
+ */
 export function readCut(from: ByteReader, scope: Scope): Log | null {
   const cut = parseCut(from, scope);
   return cut === null ? null : beginCut(cut, scope);
 }
 
-/** Null where the bytes are not a well-formed cut log of this scope. The rows are views of the reader's bytes. */
+/** Decodes a compacted prefix, or returns null if it is malformed for this scope. The rows share the reader's buffer. */
 export function parseCut(from: ByteReader, { keys }: Scope): CutLog | null {
   const author = from.raw(AUTHOR_BYTES).slice();
   const [epoch, base] = [from.whole(), from.whole()];
@@ -293,14 +311,17 @@ export function parseCut(from: ByteReader, { keys }: Scope): CutLog | null {
   return sequence === base - 1 ? { name: { author, epoch }, mark: { length: base, chain, signature }, named, rows } : null;
 }
 
-/** Whether an operation refers only to its own log and to the first `names` logs that its log named. */
+/** Whether an operation refers only to its own log and to the first `names` entries in its log's table of referenced logs. */
 function namesAtMost({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
   for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > names) return false;
   for (let i = 0; i < sources.length; i += 2) if (sources[i]! > names) return false;
   return recordLog <= names;
 }
 
-/** Gives an empty log its beginning. Null unless the author signed this length and chain; the rows are not checked here. */
+/**
+ * Initializes an empty log from a compacted prefix. Returns null if the log is not empty, or the author did not sign this length
+ * and chain. The rows are not verified here.
+ */
 export function beginCut({ name, mark, named, rows }: CutLog, scope: Scope): Log | null {
   const log = scope.ensure(name);
   if (log.length > 0 || !log.begin(mark, rows.at(-1)!)) return null;
@@ -329,7 +350,7 @@ export function beginCut({ name, mark, named, rows }: CutLog, scope: Scope): Log
     log.erasing.add(row.sequence);
   }
   use(log.usage, length, size);
-  // A name in a row's header means the same as in this table: numbers were given in the order of the whole log.
+  // Rebuild the table of referenced logs in its original order, because the rows' headers refer to logs by their position in it.
   for (const each of named) {
     const { index } = scope.ensure(each);
     const number = log.logs.push(index) - 1;

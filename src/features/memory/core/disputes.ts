@@ -1,8 +1,10 @@
 /**
- * What becomes of conflicts that no rule settled: they are kept as records, told to who listens, put to a handler where there is one,
- * and to a person where the rule says `escalate`. One host does it: the one that the register names, or, where hosts share none, the
- * first in an order that all of them compute from the conflict's id. When its time is over and nothing was said, the next one does.
- * An answer is an operation like any other, so two at once do no harm.
+ * Handles conflicts between memories that no rule resolves. Each one is stored, announced to the listeners, passed to the user's
+ * conflict handler if there is one, and put to a person if its rule is `escalate`.
+ *
+ * One host handles each conflict. It is elected through the coordination store or, without one, is the first in an order that all
+ * hosts compute from the conflict's id. If it does not resolve the conflict within `askFor`, the next host takes over. A
+ * resolution is an ordinary operation, so two concurrent ones are harmless.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -18,7 +20,10 @@ import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
 
 export const CONFLICT_TABLE = 'conflict';
-/** Payload: a `ConflictToMerge`. Value: a verdict, a `MergedFact`, `{ ask }` to ask a person, or null to leave the conflict open. */
+/**
+ * The activity that calls the user's handler with a `ConflictToMerge`. It returns a verdict, a `MergedFact`, `{ ask }` to ask a
+ * person, or null to leave the conflict open.
+ */
 export const CONFLICT_ACTIVITY = 'memory.on-conflict';
 
 export class Disputes implements Part {
@@ -29,9 +34,9 @@ export class Disputes implements Part {
   readonly #own: Uint8Array;
   readonly #rights: Rights;
   readonly #open: Map<string, memory.Conflict> = new Map();
-  /** Keys of the register by which this host asks. */
+  /** By conflict id, the coordination store key of the election that this host entered. */
   readonly #held: Map<string, string> = new Map();
-  /** The conflicts that the handler is working on, and those that wait for it. */
+  /** The conflicts that the handler is working on. `#queued` has those that wait for it. */
   readonly #merging = new Set<string>();
   readonly #queued = new Set<string>();
 
@@ -61,12 +66,12 @@ export class Disputes implements Part {
     return this.#open.values();
   }
 
-  /** What appeared and what ended in a scope. */
+  /** Handles the conflicts that opened and closed in a scope. */
   found(scope: EngramScope, opened: readonly FoundConflict[], closed: readonly string[], turn: Turn): void {
     const { out, now } = turn;
     for (const each of closed) this.#close(each, 'memory', 'resolved', turn);
     for (const each of opened) {
-      if (this.#open.has(each.id)) continue; // a host that died looks again
+      if (this.#open.has(each.id)) continue; // already stored: it was detected again after a restart
       out.measure('skein_memory_conflicts_total', 1);
       const rule = this.#config.conflicts[each.kind];
       if (isResolvedBy(rule, each)) {
@@ -85,7 +90,7 @@ export class Disputes implements Part {
     }
   }
 
-  /** What was resolved just before this host died is no conflict any more. */
+  /** Closes stored conflicts that the scope no longer has, such as those resolved just before a crash. */
   lookAgain(scope: EngramScope, turn: Turn): void {
     const open = new Set([...scope.conflicts()].map(({ id }) => id));
     for (const { id, scope: name } of this.#open.values()) {
@@ -93,7 +98,10 @@ export class Disputes implements Part {
     }
   }
 
-  /** The time for an answer is over: both stay. Or that of who was to ask is, and no word came: then we do. */
+  /**
+   * Withdraws a question that was not answered in time, which keeps all sides. If no question is open, the host ahead of this one
+   * has not resolved the conflict, so this one tries.
+   */
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
     const conflict = this.#open.get(id);
@@ -127,7 +135,7 @@ export class Disputes implements Part {
     return this.#config.handler || this.#config.conflicts[kind] === 'escalate';
   }
 
-  /** Asks if it is this host that is to. */
+  /** Handles the conflict if this host wins the election. Without a coordination store, handles it at once. */
   #contend(conflict: memory.Conflict, turn: Turn): void {
     if (this.#config.arbiter === 'ledger') return this.#ask(conflict, turn);
     const round = Math.floor(turn.now / this.#config.askFor);
@@ -154,7 +162,7 @@ export class Disputes implements Part {
 
   #merge(open: memory.Conflict, { now, out }: Turn): void {
     const { sides = [] } = [...this.#scopes.use(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
-    if (sides.length === 0) return; // resolved since
+    if (sides.length === 0) return; // resolved in the meantime
     const payload: memory.ConflictToMerge = {
       ...open,
       sides: sides.map((each) => {
@@ -195,13 +203,13 @@ export class Disputes implements Part {
     const denied = this.#rights.refusal(heard, conflict.scope);
     if (denied !== null) return denied;
     const answer = this.#resolve(conflict, verdict, speaker.name, heard);
-    const { subject } = heard.envelope; // the person for whom the agent speaks
+    const { subject } = heard.envelope; // the person on whose behalf the agent acts
     const who = { by: subject === '' ? speaker.name : subject, agent: speaker.name };
     if (answer.ok) heard.out.audit({ kind: 'decision', body: { memory: 'resolved', conflict: id, ...who } });
     return answer;
   }
 
-  /** Writes the verdict over what was seen. */
+  /** Writes operations that apply the verdict and supersede the conflicting values that this replica has. */
   #resolve(
     conflict: memory.Conflict,
     verdict: memory.Verdict | memory.MergedFact,
@@ -220,14 +228,14 @@ export class Disputes implements Part {
       if (!('take' in verdict) || verdict.take !== 'both') {
         return no('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, numbered from 0`);
       }
-      // Said in the scope itself, so that no other replica asks again.
+      // Record the decision to keep all sides in the scope itself, so that no other replica asks again.
       for (const id of engrams) scope.change(id, [{ field: 'kept', add: found.id }], now);
       this.#close(conflict.id, by, 'both', { now, out });
       return { ok: true, scope: scope.name };
     }
     const side = found.sides.find((each) => each.dot === taken?.dot);
     const winner = side?.engram ?? first!;
-    // A host cannot be the author in an agent's scope, so what a handler merged is by the agent that it belongs to.
+    // A host cannot be an author in an agent's scope, so a handler's merge is attributed to the host's first operator.
     const author = taken?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
     const text = taken?.text ?? all;
     if (text.length > memory.TEXT_CHARS_MAX) {
@@ -235,21 +243,22 @@ export class Disputes implements Part {
       return no('invalid', `${what}: choose a side, or give a shorter text`);
     }
     const confidence = taken?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
-    // A fact says what was decided, not what one side took it for.
+    // The fact's object must reflect the resolution, instead of keeping one side's value.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
     const given = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
     const said = taken?.object ?? (objects.size === 0 ? null : given);
     const object = said === null ? {} : { object: said.slice(0, OBJECT_CHARS_MAX) };
     if (engrams.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
-    // So that erasing a side reaches the text that was taken from it.
+    // Link to the quoted sides, so that erasing one of them also erases the merged text.
     const quoted = found.sides.filter((each) => merges && each.engram !== winner && text.includes(each.text));
     const links = quoted.map(({ engram: to }) => ({ kind: MERGED_FROM, to }));
     if (links.length > 0) scope.update(winner, { author, links, sources: links.map(({ to }) => to) }, now);
-    // A conflict lists only some repetitions of an answer, and the others would open it again.
+    // Also archive duplicates of the losing values. A conflict lists only some of them, and the rest would reopen it.
     const lost = found.sides.filter((each) => each.object !== side?.object).map(({ engram }) => engram);
     const repeated = engrams.size > 1 ? scope.repetitionsOf(lost) : [];
     for (const id of new Set([...engrams, ...repeated])) if (id !== winner) scope.archive(id, true, now);
-    // Somebody who knew nothing of this may have put it away for another one: the last word counts, and one answer always stays.
+    // A concurrent resolution may have archived this winner in favour of another. Unarchive it, so that the last resolution wins
+    // and one value always remains.
     if (engrams.size > 1) scope.archive(winner, false, now);
     const how = 'take' in verdict ? verdict.take : 'side' in verdict ? `side ${verdict.side}` : 'new words';
     this.#close(conflict.id, by, how, { now, out });
@@ -261,7 +270,7 @@ export class Disputes implements Part {
     if (conflict === undefined) return;
     this.#open.delete(id);
     out.put(CONFLICT_TABLE, id, null);
-    // Hosts that see it later than its end would ask again if the register did not remember it for a while.
+    // Keep the election key for a while, or hosts that see the conflict before its resolution would ask again.
     out.timer(`${this.name}/${id}`, this.#held.has(id) ? now + this.#config.askFor : null);
     out.measure('skein_memory_conflicts_resolved_total', 1);
     for (const audience of this.#config.listeners) {
@@ -299,12 +308,16 @@ export class Disputes implements Part {
   }
 }
 
-const OBJECT_CHARS_MAX = 200; // as in its contract
-const SIDES_CHARS_MAX = 2 * memory.TEXT_CHARS_MAX; // all sides together fit a record, whatever JSON makes of their characters
-const MERGING_MAX = 16; // handlers that hang must leave the host room for searches
+const OBJECT_CHARS_MAX = 200; // the contract's limit
+const SIDES_CHARS_MAX = 2 * memory.TEXT_CHARS_MAX; // all sides together must fit in a record, even after JSON escaping
+const MERGING_MAX = 16; // so that handlers that hang leave activity slots free for searches
+/** The retry delay while memory entries are still being derived, since they may include a resolution. */
 const CATCH_UP_MS: Millis = 50;
 
-/** A custom rule merges the revisions of one memory, unless it fails. */
+/**
+ * Whether the rule resolves the conflict automatically. A custom rule does so only for revisions of one memory, and only if it
+ * succeeds.
+ */
 function isResolvedBy(rule: ConflictRule, { sides }: FoundConflict): boolean {
   if (typeof rule !== 'object') return rule !== 'fork' && rule !== 'escalate';
   return sides.every(({ engram }) => engram === sides[0]!.engram) && customText(rule, sides) !== null;
@@ -324,7 +337,7 @@ function questionOf({ about, sides }: memory.Conflict, said: string | null, unti
   };
 }
 
-/** The place of this host in the order of those that could ask. */
+/** Returns this host's position in the order in which the scope's hosts handle the conflict. */
 function placeOf(host: string, conflict: string, { replicas, members }: ScopeSettings): number {
   const own = sha256Hex(`${conflict} ${host}`);
   const others = new Set([...replicas, ...(members ?? [])].map((each) => each.host));

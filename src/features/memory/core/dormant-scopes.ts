@@ -1,4 +1,7 @@
-/** Reads the settings and summaries of a host's scopes page by page. There is a scope for each end user, so most keep only their name. */
+/**
+ * Reads the settings and summaries of a host's memory scopes at startup, page by page. Every end user has a scope, so there can
+ * be very many. Most are "dormant": only their names are kept in RAM until they are used.
+ */
 import { equalJson, type Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
 import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
@@ -6,14 +9,15 @@ import { ALONE, isUserScope } from './access.ts';
 import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './cold-summary.ts';
 
 export interface StoredScopes {
-  /** Users' scopes that have the default settings and need nothing at the opening. */
+  /** Names of the user scopes that have the default settings and need no work at startup. */
   readonly dormant: readonly string[];
-  /** The newest stamp in them. */
+  /** The newest timestamp in the dormant scopes. */
   readonly stamp: HybridStamp | null;
   /** The settings and summaries of the other scopes. */
   readonly records: readonly StoredRecord[];
 }
 
+/** Joins the `scope` and `summary` tables, which are both sorted by scope name. */
 export function readScopes(stored: RecordSource): StoredScopes {
   const dormant: string[] = [];
   const records: StoredRecord[] = [];

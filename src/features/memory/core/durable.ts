@@ -1,12 +1,15 @@
 /**
- * The operations of a scope as records of its host, written in the transaction of the input that caused them. A record is a
- * signed part of one log; eight small ones are put together as more come, so that a log is a few records however it was written,
- * and an operation is rewritten two or three times in all. What was erased is written again without its payload. Reading
- * verifies every byte as if a stranger had sent it.
+ * Stores the operation logs of a memory scope as records of the host, in the transaction of the input that changed them, and
+ * loads them again.
  *
- *   key     scope (16 hex) / log (16 hex) / first sequence (8 hex) . part (2 hex)       or  scope / log / fork
- *           scope / log / cut . part                                                  what is left of operations that were cut
- *   value   base 64 of a segment; one that is larger than a record spans several
+ * A stored chunk is a signed segment of one log. Every eight small chunks are merged into one, as in a tiered LSM tree, so a log
+ * takes few records and an operation is rewritten only two or three times. A chunk with an erased operation is rewritten without
+ * that payload. Loading verifies the data as if it came from an untrusted peer.
+ *
+ *   segment key      scope (16 hex) / log (16 hex) / first sequence (8 hex) . part (2 hex)
+ *   fork proof key   scope / log / fork
+ *   compacted key    scope / log / cut . part          the compacted prefix of the log
+ *   value            base64; data that exceeds one record is split into parts
  */
 import { assert, base64, concat, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { readCut, writeCut } from './cut.ts';
@@ -14,29 +17,30 @@ import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import { type Log, readSegment, type Segment, writeSegment } from './log.ts';
 import type { Scope } from './scope.ts';
 
+/** How many chunks of one level are merged into one of the next. */
 const TOGETHER = 8;
-const FULL_BYTES = 32_768; // a signature and a row for so much cost next to nothing
-const RECORD_BYTES = 5 * FULL_BYTES; // each is one signature to verify when it is read
+const FULL_BYTES = 32_768; // a chunk this large is not merged again: its signature and record overhead are negligible
+const RECORD_BYTES = 5 * FULL_BYTES; // the target size of a chunk; loading verifies one signature per chunk
 const LEVELS = 4; // 8^4 operations of the smallest size fill a record
-const PART_BYTES_MAX = 180_000; // in base 64 below the 256 KiB of a record
+const PART_BYTES_MAX = 180_000; // stays below a record's 256 KiB in base64
 const PARTS_MAX = 256;
 
 export type PutLog = (key: string, value: string | null) => void;
 
-/** A segment as it was stored. */
+/** A stored segment: the operations [from, to) of a log. */
 interface Chunk {
   readonly from: number;
   readonly to: number;
   readonly signature: Uint8Array;
-  /** How often its parts were put together; `LEVELS` where it is full. */
+  /** How many times it has been merged, or `LEVELS` if it is full. */
   readonly level: number;
-  /** Records that it takes. */
+  /** The number of records that it occupies. */
   parts: number;
 }
 
 export interface LoadedLogs {
   readonly operations: number;
-  /** Keys of what is not as it was written. Nothing of it is believed. */
+  /** Keys of records that failed verification. Their content is ignored. */
   readonly damaged: readonly string[];
 }
 
@@ -44,21 +48,24 @@ export class ScopeLogs {
   readonly #scope: Scope;
   readonly #prefix: string;
   readonly #chunks: Map<Log, Chunk[]> = new Map();
-  /** Where logs were cut that are stored so, and in how many records. */
+  /** By log, the stored compaction point and the number of records that the compacted prefix occupies. */
   readonly #cuts: Map<Log, { readonly base: number; readonly parts: number }> = new Map();
 
-  /** `generation`: how often another replica took the place of this one. */
+  /** `generation` counts how often the scope was replaced by a merge with a snapshot. Each generation has its own keys. */
   constructor(scope: Scope, generation = 0) {
     this.#scope = scope;
     this.#prefix = `${prefixOf(hex(scope.hash.subarray(0, 8)), generation)}/`;
   }
 
-  /** What the keys of its records start with. */
+  /** The common prefix of this scope's record keys. */
   get prefix(): string {
     return this.#prefix;
   }
 
-  /** Puts what was signed, taken, erased or frozen since the last call, of so many logs; costs nothing when nothing was. */
+  /**
+   * Stores what was signed, received, erased or frozen since the last call, for at most `logs` logs. Does nothing if no log
+   * changed.
+   */
   save(put: PutLog, logs: number = Infinity): void {
     const { changed, forks } = this.#scope;
     let left = logs;
@@ -81,7 +88,7 @@ export class ScopeLogs {
     }
   }
 
-  /** Names all that was stored, a record at a time: another replica took the place of this one. */
+  /** Calls `drop` for every stored record, one per step. Used after a new generation has replaced this one. */
   *forget(drop: (key: string) => void): Generator<void, void> {
     for (const [log, chunks] of this.#chunks) {
       for (const chunk of chunks) for (let part = 0; part < chunk.parts; part++) yield drop(this.#partOf(log, chunk, part));
@@ -90,7 +97,7 @@ export class ScopeLogs {
     for (const log of this.#scope.forks.keys()) yield drop(`${this.#keyOf(log)}/fork`);
   }
 
-  /** Takes the records of this scope and passes over those of others. They come sorted by key, as a room gets them. */
+  /** Loads this scope's records and ignores those of other scopes. The records must be sorted by key. */
   load(records: Iterable<{ readonly key: string; readonly value: Json }>, now: Millis): LoadedLogs {
     const damaged: string[] = [];
     const forks: (readonly [string, Uint8Array])[] = [];
@@ -130,12 +137,13 @@ export class ScopeLogs {
       take();
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
-    // A log that lost payloads while it loaded is written again: earlier releases ignored erasures by other hosts.
+    // A log that lost payloads while loading stays marked as changed and is rewritten, because earlier releases ignored erasures
+    // by other hosts.
     for (const log of this.#scope.changed) if (log.rewritten.size === 0) this.#scope.changed.delete(log);
     return { operations, damaged };
   }
 
-  /** Cut logs come first: what follows them in any log may speak of what they kept. */
+  /** Loads the compacted prefixes. They must come first, because later operations of any log may refer to their rows. */
   #loadCuts(records: Iterable<{ readonly key: string; readonly value: Json }>, damaged: string[]): number {
     const parts = new Map<string, Uint8Array[]>();
     for (const { key, value } of records) {
@@ -155,7 +163,7 @@ export class ScopeLogs {
     return operations;
   }
 
-  /** Puts what is left in front of a cut, and takes back what was stored of the log before. */
+  /** Stores the log's compacted prefix if it changed, and deletes or trims the chunks that it replaces. */
   #cut(log: Log, chunks: Chunk[], put: PutLog): void {
     const stored = this.#cuts.get(log);
     const erased = [...log.rewritten].some((each) => each < log.base);
@@ -175,7 +183,7 @@ export class ScopeLogs {
     this.#cuts.set(log, { base: log.base, parts });
   }
 
-  /** Writes what is new, together with the small ones before it where these have become many. */
+  /** Stores newly signed operations, merging them with the preceding small chunks once there are enough of those. */
   #append(log: Log, chunks: Chunk[], put: PutLog): void {
     let from = chunks.at(-1)?.to ?? log.base;
     if (log.signed === from) return;
@@ -226,7 +234,10 @@ export class ScopeLogs {
   }
 }
 
-/** Puts what is written in as many records as it takes, and takes back those that it took `before` and no more. Answers with how many. */
+/**
+ * Splits the output of `write` across records and returns their number. Deletes any surplus of the `before` records stored
+ * earlier.
+ */
 function putParts(write: (to: ByteWriter) => void, before: number, put: (part: number, value: string | null) => void): number {
   return withWriter((to) => {
     write(to);
@@ -239,7 +250,7 @@ function putParts(write: (to: ByteWriter) => void, before: number, put: (part: n
   });
 }
 
-/** With what the keys of its records begin, up to the first slash. */
+/** Returns the prefix of a scope's record keys, up to the first slash. */
 export function prefixOf(scopeKey: string, generation: number): string {
   return scopeKey + (generation === 0 ? '' : `.${generation}`);
 }
@@ -249,7 +260,7 @@ function chunkOf(segment: Segment, level: number, parts: number): Chunk {
   return { from, to: from + count, signature, level: bytes.length < FULL_BYTES ? level : LEVELS, parts };
 }
 
-/** Of what was read: as often as one has to put eight together for so many operations. */
+/** Estimates the merge level of a loaded segment as the base-8 logarithm of its operation count. */
 function levelOf({ count }: Segment): number {
   return Math.min(LEVELS - 1, Math.floor((31 - Math.clz32(count)) / 3));
 }

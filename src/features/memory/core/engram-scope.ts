@@ -1,6 +1,10 @@
 /**
- * One scope of engrams on this host: writes what agents say, keeps the records that others read up to date, and finds conflicts.
- * Nothing here decides who may do something; the room does.
+ * The memory entries of one scope on this host. It sits on top of the replicated `Scope`: it turns requests into operations,
+ * derives the entries that readers see (`EngramRecord`), and detects conflicts. The caller is responsible for access control.
+ *
+ * A record is identified by the `LocalDot` (operation id) that created it, and `fold` holds its live writes. Records that can
+ * conflict with each other form a group: facts with the same subject and single-valued relation, or versions of one skill.
+ * Authority, in thousandths, caps the confidence of a memory, and never exceeds that of its sources.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { equalBytes, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -52,23 +56,23 @@ import { endedBy, type Start, startsOf } from './succession.ts';
 
 export interface ScopeRules extends Reading {
   readonly conflicts: ConflictRules;
-  /** Relations that have one answer at a time. */
+  /** Relations that have only one value per subject at a time. */
   readonly functional: ReadonlySet<string>;
 }
 
-/** What changed for readers since the last look. */
+/** The entries and conflicts that changed since the last `refresh`. `gone` has the ids of deleted entries. */
 export interface Refreshed {
   readonly engrams: readonly memory.EngramRecord[];
   readonly gone: readonly string[];
   readonly opened: readonly FoundConflict[];
-  /** Ids of conflicts that are none any more. */
+  /** Ids of conflicts that no longer exist. */
   readonly closed: readonly string[];
 }
 
-const TEXT_CHARS = 2048; // read and written down in the time of one more engram
-const SAID_MAX = 32; // of what one input writes so many are shown at once, the rest soon
-const GROUP_MAX = 16; // answers to one question that are weighed against each other: a conflict names no more
-const CHANGED_MAX = 8; // further ones that are shown anew in the same turn
+const TEXT_CHARS = 2048; // this much text costs as much to process as one more entry
+const SAID_MAX = 32; // local writes of one input that are derived at once; the rest follow from the backlog
+const GROUP_MAX = 16; // members of a group that are compared; a conflict lists no more than this
+const CHANGED_MAX = 8; // further changed members that are derived in the same turn
 
 interface Found {
   readonly engrams: Map<LocalDot, memory.EngramRecord | null>;
@@ -76,23 +80,26 @@ interface Found {
   readonly closed: string[];
 }
 
-/** A source, and what says that it follows from it. */
+/** A memory that others list as a source, and the records that depend on it. */
 interface Followed {
-  /** As these have seen it. */
+  /** The source's authority when the dependent records were last derived. */
   authority: number;
   readonly records: Set<LocalDot>;
 }
 
-/** Records that answer one question. */
+/** Records that can conflict with each other. */
 interface Group {
-  /** With the `answerKey` of each. */
+  /** All members, each with its `answerKey`. */
   readonly all: Map<LocalDot, string>;
-  /** Those that are weighed: the same on every replica, the newest first. */
+  /** The members that are compared, newest first. Every replica selects the same ones. */
   newest: readonly LocalDot[];
-  /** The dated values among those. */
+  /** The values with a start date among those members. Each one ends the validity of earlier values. */
   starts?: readonly Start[];
 }
 
+/**
+ * A member of a group. `improves` is the skill version that it refines, and `kept` the conflicts resolved by keeping all sides.
+ */
 interface Member {
   readonly record: LocalDot;
   readonly engram: memory.EngramRecord;
@@ -104,24 +111,24 @@ interface Member {
 export class EngramScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
-  /** Whether this host may begin this log. A replica that holds only some of the stored logs has to ask the store. */
+  /** Whether this host may start writing this log. A replica that has not loaded all stored logs must check the store. */
   claims: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
   readonly #rules: ScopeRules;
   #writer: ScopeWriter | null = null;
-  /** Facts by subject and relation, versions by the skill that they improve. */
+  /** Facts grouped by subject and relation, and skill versions grouped by their original skill. */
   readonly #groups: LargeMap<string, Group> = new LargeMap();
   readonly #grouped: LargeMap<LocalDot, string> = new LargeMap();
-  /** By the ids of sources. */
+  /** The dependents of each source, by the source's id. */
   readonly #following: LargeMap<string, Followed> = new LargeMap();
-  /** Open conflicts by what they are about: a record or a group. */
+  /** Open conflicts, by entry id or group key. */
   readonly #conflicts: Map<string, FoundConflict> = new Map();
-  /** Of a group the one that a rule shows. */
+  /** By group, the member that the conflict rule selected. */
   readonly #chosen: LargeMap<string, LocalDot> = new LargeMap();
   readonly #backlog: Backlog = new Backlog();
-  /** Written here since the last look. */
+  /** Records written locally since the last `refresh`. */
   readonly #said: LocalDot[] = [];
-  /** Groups that are to be weighed again, with the members that changed. */
+  /** Groups that must be evaluated again, with their changed members. */
   readonly #unsettled: LargeMap<string, Set<LocalDot>> = new LargeMap();
 
   constructor(scope: Scope, keys: KeyPair, rules: ScopeRules, generation = 0) {
@@ -136,11 +143,13 @@ export class EngramScope {
     return this.scope.terms.name;
   }
 
-  /** Takes the records of this scope, and the `mark` that was stored with them. Answers with keys of those that are not as they were
-   *  written. */
+  /**
+   * Loads the scope's stored logs, and restores the backlog from the recovery `mark` stored with them. Returns the keys of
+   * damaged records.
+   */
   load(records: readonly KeyedValue[], mark: Json | undefined, now: Millis): readonly string[] {
     const { fold } = this.scope;
-    fold.backlog = null; // what is stored was shown
+    fold.backlog = null; // the stored operations were already derived, apart from those that the mark covers
     const { damaged } = this.logs.load(records, now);
     this.scope.refold(Infinity);
     fold.backlog = this.#backlog;
@@ -152,7 +161,9 @@ export class EngramScope {
     return this.#conflicts.values();
   }
 
-  /** The facts that give the same answer as one of these, including those that a conflict has no room to list. */
+  /**
+   * Returns the ids of the facts with the same value as one of these, including those that the conflict was too large to list.
+   */
   repetitionsOf(ids: readonly string[]): readonly string[] {
     const records = ids.flatMap((id) => dotOfId(this.scope, id) ?? []);
     const group = this.#grouped.get(records[0] ?? -1) ?? '';
@@ -166,7 +177,7 @@ export class EngramScope {
     return dot === null ? null : this.#engram(dot);
   }
 
-  /** Whether something that was read before can still be read: a fraction of reading it. */
+  /** Whether an entry that was readable earlier still exists. Much cheaper than `read`. */
   has(id: string): boolean {
     const record = dotOfId(this.scope, id);
     return record !== null && (this.scope.fold.isUnchanged(record) || this.scope.read(record) !== null);
@@ -176,28 +187,28 @@ export class EngramScope {
     return idOf(this.scope, record);
   }
 
-  /** Whose it is; null where there is nothing to read. */
+  /** Returns the entry's author, or null if the entry is not readable. */
   authorOf(id: string): string | null {
     const record = dotOfId(this.scope, id);
     return record === null ? null : (standingOf(this.scope, record, this.#chooses, this.#rules)?.author ?? null);
   }
 
-  /** How far it counts, for who is about to follow from it; null where there is nothing to read. */
+  /** Returns the authority of an entry that is about to be used as a source, or null if it is not readable. */
   authorityOf(id: string): number | null {
     const record = dotOfId(this.scope, id);
     const authority = record === null ? null : this.#authority(record);
-    // Then it need not be read again when what follows from it is shown.
+    // Cache it, so that deriving the dependent entry need not read the source again.
     if (authority !== null && !this.#following.has(id)) this.#following.set(id, { authority, records: new Set() });
     return authority;
   }
 
-  /** Whether another memory here follows from it. */
+  /** Whether another memory in this scope lists this one as a source. */
   isSource(id: string): boolean {
     const records = this.#following.get(id)?.records ?? new Set();
     return [...records].some((each) => this.#derive(each)?.engram.sources.includes(id) === true);
   }
 
-  /** What a vote for this memory is over; null where it is not here. */
+  /** Returns the hash that a vote for this memory signs, or null if the memory is not readable. */
   statement(id: string): Uint8Array | null {
     const record = dotOfId(this.scope, id);
     const view = record === null ? null : this.scope.read(record);
@@ -205,7 +216,7 @@ export class EngramScope {
     return best === undefined ? null : statementOf(this.scope, record!, best);
   }
 
-  /** `[key, signature]` of those who agreed, unchecked. */
+  /** Returns the memory's votes as unverified `[key, signature]` pairs. */
   votes(id: string): readonly Value[] {
     const record = dotOfId(this.scope, id);
     const view = record === null ? null : this.scope.read(record);
@@ -217,7 +228,7 @@ export class EngramScope {
     return log !== null && equalBytes(log.name.author, key);
   }
 
-  /** Whether a consensus group decides which of its memories count. */
+  /** Whether a consensus group decides which of this scope's memories are agreed. */
   get isGoverned(): boolean {
     return isGoverned(this.scope, this.#rules);
   }
@@ -228,8 +239,10 @@ export class EngramScope {
     return view === null ? null : (shown(view, 'permission') as string | null);
   }
 
-  /** Whether this author began it, also where it was revised, taken back or forgotten since. Where his name can be read no more, whether a
-   *  host did that speaks for him. */
+  /**
+   * Whether this author created the memory, even if it has since been revised, withdrawn or erased. If the author field is no
+   * longer readable, it is enough that the signing host may write as that author.
+   */
   wasSaidBy(id: string, author: string): boolean {
     const dot = dotOfId(this.scope, id);
     if (dot === null) return false;
@@ -242,14 +255,14 @@ export class EngramScope {
     return named === undefined || named === author;
   }
 
-  /** The version with which a skill began. */
+  /** Returns the id of a skill's first version. */
   firstOf(id: string): string {
     const dot = dotOfId(this.scope, id);
     const view = dot === null ? null : this.scope.read(dot);
     return (view === null ? null : refines(view)?.first) ?? id;
   }
 
-  /** Whether readers here know what the token stands for. */
+  /** Whether the write that a consistency token identifies is visible to readers on this host. */
   covers(token: string): boolean {
     const dot = dotOfId(this.scope, token);
     if (dot === null || this.scope.logs[Math.floor(dot / DOT_LOG)]!.folded <= dot % DOT_LOG) return false;
@@ -257,14 +270,14 @@ export class EngramScope {
     return !this.#backlog.has(record) && !this.#unsettled.has(this.#grouped.get(record) ?? '');
   }
 
-  /** Is looked at again with the next `refresh`. False where this replica does not know its log. */
+  /** Queues the entry to be derived again by `refresh`. Returns false if this replica does not know its log. */
   touch(id: string): boolean {
     const dot = dotOfId(this.scope, id);
     if (dot !== null) this.#backlog.records.set(dot, true);
     return dot !== null;
   }
 
-  /** More of it can be read than before, or is known of who wrote it: all is derived anew by the next `refresh`. */
+  /** Queues all entries to be derived again, for example after a decryption key arrived or the known authors changed. */
   lookAgain(): void {
     this.#backlog.noteAll(this.scope.fold.records());
   }
@@ -310,14 +323,16 @@ export class EngramScope {
     return this.#each(id, (record, writer) => writer.archive(record, archived, now), now);
   }
 
-  /** Takes it back, whoever revises it meanwhile, and everything that was ever said in it loses its words on every replica that hears
-   *  of it. O(operations): forgetting is rare. */
+  /**
+   * Deletes the memory, overriding concurrent revisions, and erases the payloads of all its operations on every replica that
+   * receives the erasure. Takes O(operations) time, which is acceptable because erasure is rare.
+   */
   erase(id: string, now: Millis): Written {
     return this.#each(
       id,
       (record, writer) => {
         const operation = new OperationReader();
-        // Not the tombstones, which have no text.
+        // Skip tombstones, which have no payload.
         const said = this.scope.fold.operationsOf(record).filter((dot) => {
           this.scope.logs[Math.floor(dot / DOT_LOG)]!.read(dot % DOT_LOG, operation);
           return operation.payloadLength > 0;
@@ -337,18 +352,20 @@ export class EngramScope {
     return this.#writer?.spent === true;
   }
 
-  /** One signature over all that was written since the last one. */
+  /** Signs everything written since the last call, with one signature. */
   sign(): void {
     this.#writer?.sign();
   }
 
-  /** Whether readers have not heard of everything yet: `refresh` goes on. */
+  /** Whether some entries are stale, so that `refresh` has more to do. */
   get behind(): boolean {
     return !this.#backlog.empty || this.#unsettled.size > 0 || this.scope.refolding;
   }
 
-  /** Derives again what operations changed, as long as `work` lasts: one for each engram. What was written here comes first, because
-   *  somebody waits to read it. */
+  /**
+   * Derives the entries that operations changed until the budget `work` runs out, at about one unit per entry. Local writes come
+   * first, because their callers may be waiting to read them.
+   */
   refresh(work: { left: number } = { left: Infinity }): Refreshed {
     const found: Found = { engrams: new Map(), opened: [], closed: [] };
     const { records } = this.#backlog;
@@ -373,12 +390,12 @@ export class EngramScope {
     return { engrams: [...engrams.values()].filter((each) => each !== null).map(fitting), gone, opened, closed };
   }
 
-  /** How far readers know what is stored; undefined: as the last mark says. */
+  /** Returns the backlog's recovery mark to store, null to delete it, or undefined if it is unchanged. */
   mark(): Json | undefined {
     return this.#backlog.mark(this.behind, this.scope.early());
   }
 
-  /** One record by itself. What it is among others is seen when its group is weighed. */
+  /** Derives one record by itself. If it belongs to a group, its entry is reported later, when the group is evaluated. */
   #look(record: LocalDot, found: Found, work: { left: number }): void {
     const derived = this.#derive(record);
     const { text = '', sources = [] } = derived?.engram ?? {};
@@ -405,7 +422,7 @@ export class EngramScope {
     }
   }
 
-  /** Several records that answer one question: what a rule put away, or marked, shows in all of them. */
+  /** Evaluates a group and reports its members' entries, because a conflict or a rule's choice affects all of them. */
   #weigh(group: string, changed: Set<LocalDot>, found: Found, work: { left: number }): void {
     const members = this.#membersOf(group);
     this.#settle(group, this.#among(group, members), found);
@@ -415,7 +432,7 @@ export class EngramScope {
       if (!all.has(record)) all.set(record, this.#derive(record)?.engram ?? null);
       changed.delete(record);
     }
-    if (changed.size > 0) this.#unsettled.set(group, changed); // thousands of answers to one question: the next ones later
+    if (changed.size > 0) this.#unsettled.set(group, changed); // a group can have thousands of members, so defer the rest
     for (const [record, engram] of all) found.engrams.set(record, engram === null ? null : this.#dressed(record, engram));
     work.left -= all.size;
   }
@@ -426,6 +443,7 @@ export class EngramScope {
     return known;
   }
 
+  /** Sets the conflict of an entry or group, and reports the one that closed and the one that opened. */
   #settle(about: string, conflict: FoundConflict | null, { opened, closed }: Found): void {
     const before = this.#conflicts.get(about);
     if (before?.id === conflict?.id) return;
@@ -467,7 +485,10 @@ export class EngramScope {
     return { ...derived, engram: { ...engram, authority } };
   }
 
-  /** `known`: of its sources only what was looked at counts; the rest does when its turn comes. */
+  /**
+   * Computes a record's authority. With `known`, only cached sources are considered. The others apply once they have been
+   * derived.
+   */
   #authority(record: LocalDot, known = false): number | null {
     const standing = standingOf(this.scope, record, this.#chooses, this.#rules);
     return standing === null ? null : Math.min(standing.authority, this.#leastOf(record, standing.sources, known));
@@ -475,7 +496,7 @@ export class EngramScope {
 
   readonly #chooses = (type: memory.MemoryType, fact: boolean): Choice => this.#choice(kindOf(type, fact));
 
-  /** With what it is among others. */
+  /** Applies the result of the group's evaluation to an entry: its end of validity, and whether it is contested or archived. */
   #dressed(record: LocalDot, own: memory.EngramRecord): memory.EngramRecord {
     const group = this.#grouped.get(record);
     if (group === undefined) return own;
@@ -487,17 +508,20 @@ export class EngramScope {
       return { ...engram, contested: true, values: conflict.sides.map(saying) };
     }
     const chosen = this.#chosen.get(group);
-    // A rule puts the others away; they stay to be read.
+    // The members that the rule did not select appear as archived, and can still be read.
     return chosen === undefined || chosen === record || engram !== own ? engram : { ...engram, archived: true };
   }
 
-  /** The least of all sources that are here, each with its own looked at: whoever stamped it may have lied. */
+  /**
+   * Returns the lowest authority among the sources in this scope. It is computed from the sources, because the authority that the
+   * writer stored cannot be trusted.
+   */
   #leastOf(record: LocalDot, sources: readonly string[], known: boolean): number {
     let least = 1000;
     for (const id of sources) {
       const source = dotOfId(this.scope, id);
       const here = source !== null && this.scope.fold.has(source);
-      // What came later is no source, so that nothing follows from itself.
+      // Only older records count as sources, which rules out cycles.
       if (!here || !this.#isOlder(source, record)) continue;
       const followed = known ? this.#following.get(id) : this.#followed(id, source);
       least = Math.min(least, followed?.authority ?? 1000);
@@ -527,7 +551,7 @@ export class EngramScope {
     return rule === 'escalate' ? 'fork' : rule;
   }
 
-  /** Concurrent answers within one record. */
+  /** Returns the conflict between concurrent values within one record, if any. */
   #within({ view, answers, engram }: Derived): FoundConflict | null {
     if (answers.length < 2) return null;
     const { id, type, subject, relation } = engram;
@@ -537,7 +561,7 @@ export class EngramScope {
     return found === null || elements(view, 'kept').includes(found.id) ? null : found;
   }
 
-  /** Several records that answer one question: what contradicts what, and which of them a rule shows. */
+  /** Returns the conflict among a group's members, if any, and records which member the conflict rule selects. */
   #among(group: string, members: readonly Member[]): FoundConflict | null {
     const skill = group.startsWith('skill ');
     const starts = skill ? [] : startsOf(members.map(({ engram }) => engram));
@@ -545,7 +569,8 @@ export class EngramScope {
     if (known !== undefined) known.starts = starts;
     const periods = new Map(members.map((each) => [each, endedBy(starts, each.engram)]));
     const conflicting = skill
-      ? members.filter(({ engram }) => !members.some(({ improves }) => improves === engram.id)) // versions that nobody improved
+      // Versions that have not been refined.
+      ? members.filter(({ engram }) => !members.some(({ improves }) => improves === engram.id))
       : members.filter((a) =>
           members.some((b) => a !== b && a.answer.object !== b.answer.object && overlap(periods.get(a)!, periods.get(b)!)),
         );
@@ -578,7 +603,7 @@ export class EngramScope {
   }
 
   #groupOf({ view, engram: { id, type, subject, relation, object, archived } }: Derived): string | undefined {
-    if (archived) return undefined; // put away: it answers nothing any more
+    if (archived) return undefined; // an archived memory cannot conflict
     if (this.isGoverned) return undefined; // no conflict rule may prefer a proposal to the agreed memory
     if (type === 'procedural') return `skill ${refines(view)?.first ?? id}`;
     if (subject === null || relation === null || object === null || !this.#rules.functional.has(relation)) return undefined;
@@ -604,6 +629,7 @@ export class EngramScope {
     else if (known.newest.includes(record)) known.newest = this.#newestOf([...known.all.keys()], known);
   }
 
+  /** Selects the members of a group to compare, newest first. */
   #newestOf(records: readonly LocalDot[], { all }: Group): readonly LocalDot[] {
     const dated = records.map((record) => ({ record, at: createdAt(this.scope, record) ?? 0, id: idOf(this.scope, record) }));
     const sorted = dated.toSorted((a, b) => b.at - a.at || (a.id < b.id ? -1 : 1));
@@ -616,8 +642,9 @@ function newestFirst(a: Answered, b: Answered): number {
 }
 
 /**
- * How well a version of a skill does, in thousandths: the mean of a Beta distribution that begins, with the weight of two tries,
- * where the version before it stands, or at what its author asserts. So a new version is tried, and left again when it fails.
+ * Scores a skill version's success rate, in thousandths. It is the mean of a Beta distribution whose prior has the weight of two
+ * trials, centred on the previous version's score or, for a first version, on the author's confidence. A new version therefore
+ * gets tried, and is abandoned if it fails.
  */
 function skillScore({ engram, answer, improves }: Member, members: readonly Member[], depth = 0): number {
   const before = depth < GROUP_MAX ? members.find((each) => each.engram.id === improves) : undefined;

@@ -1,7 +1,9 @@
 /**
- * What one memory is as fields of a record, and what a record shows as an engram. Everything a reader sees is derived from live
- * writes: which of several answers is shown, whether it is contested, since when. A write says who it is by; a key that may not
- * speak for that name is shown as the key.
+ * Maps a memory to the fields of a replicated record, and derives the entry that readers see (`EngramRecord`) from such a record.
+ *
+ * Everything in an entry is derived from the record's live (not superseded) writes: which of several concurrent values, or
+ * "answers", is shown, whether it is contested, and its dates. Each write names its author. If its signing key may not use that
+ * name, the author is shown as `key/<prefix>` instead. Confidence and authority are in thousandths.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
@@ -14,15 +16,20 @@ import type { Value } from './value.ts';
 import { byTime, type FieldView, type LiveItem, type RecordView } from './view.ts';
 import type { Change } from './writer.ts';
 
-/** The fold of documents that several edit at once: updates of Yjs 13, merged. Whoever has it hands it in by this name. */
+/**
+ * The name of the custom merge function for collaboratively edited documents, which merges Yjs 13 updates. The caller registers
+ * it under this name.
+ */
 export const YJS = 'yjs 13: mergeUpdatesV2 of the live writes';
-const DOCUMENT_CHARS_MAX = 196_608; // below what a record holds
-const EVENTS_CHARS_MAX = 163_840; // the same
+const DOCUMENT_CHARS_MAX = 196_608; // below the size limit of a stored record
+const EVENTS_CHARS_MAX = 163_840; // below the size limit of a stored record
 const EVENTS_BESIDE_DOCUMENT_CHARS_MAX = 24_576;
-const RECORD_CHARS_MAX = 250_000; // the same, for all of an engram
-const VALUES_MAX = 16; // answers that are shown: a conflict names no more
+const RECORD_CHARS_MAX = 250_000; // for a whole entry, below the size limit of a stored record
+const VALUES_MAX = 16; // competing values in an entry; a conflict lists no more than this
 
-/** Append only: an operation says the position. */
+/**
+ * The fields of a memory and their CRDT kinds (see `FieldKind`). Append only, because operations refer to a field by its index.
+ */
 export const ENGRAM_FIELDS: readonly FieldTerms[] = [
   { name: 'type', kind: 'lww' },
   { name: 'author', kind: 'lww' },
@@ -36,22 +43,22 @@ export const ENGRAM_FIELDS: readonly FieldTerms[] = [
   { name: 'validFrom', kind: 'lww' },
   { name: 'validTo', kind: 'lww' },
   { name: 'tags', kind: 'aw-set' },
-  /** `[kind, id]` */
+  /** `[kind, id]` pairs. */
   { name: 'links', kind: 'aw-set' },
   { name: 'sources', kind: 'aw-set' },
-  /** `[id, at, text, author]`: an account, not a fact; two authors may tell it differently. */
+  /** `[id, at, text, author]` tuples. Two authors may give different accounts of one event without a conflict. */
   { name: 'events', kind: 'aw-set' },
   { name: 'succeeded', kind: 'counter' },
   { name: 'failed', kind: 'counter' },
   { name: 'origin', kind: 'lww' },
   { name: 'expires', kind: 'lww' },
-  /** `[id, first]`: the version of a skill that this one improves, and the one that all began with. */
+  /** `[id, first]`: the skill version that this one improves, and the skill's first version. */
   { name: 'refines', kind: 'lww' },
-  /** Conflicts that somebody looked at and let stand. */
+  /** Ids of conflicts that were resolved by keeping all sides. */
   { name: 'kept', kind: 'aw-set' },
-  /** `[key, signature]`: who agreed to what a universal memory says. */
+  /** `[key, signature]` pairs of the voters that certified a universal memory. */
   { name: 'votes', kind: 'aw-set' },
-  /** `read`: it was shared to be known, not to be changed. */
+  /** `read` means that the memory was shared read-only. */
   { name: 'permission', kind: 'lww' },
   { name: 'document', kind: { custom: YJS } },
   /** `[key, at, author]` of an imported entry. */
@@ -62,7 +69,7 @@ function maskOf(...names: readonly string[]): number {
   return ENGRAM_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
 }
 
-/** What is written of an engram; null ends a field. */
+/** The fields to write to a memory. A null value clears the field. */
 export interface EngramDraft {
   readonly type?: memory.MemoryType;
   readonly author: string;
@@ -89,9 +96,9 @@ export interface EngramDraft {
 
 const SINGLE = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
 const LATER = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
-export const CHANGES_PER_WRITE = 28; // a mask has 32 bits; what is more goes into operations of its own
+export const CHANGES_PER_WRITE = 28; // an operation's item mask has 32 bits; further changes go into further operations
 
-/** Changes of as many operations as they take; the first creates the record, if there is none yet. */
+/** Converts a draft to field changes, in batches of one operation each. With `creates`, null values are left out. */
 export function changesOf(draft: EngramDraft, creates = false): readonly (readonly Change[])[] {
   const changes: Change[] = [];
   for (const field of [...SINGLE, ...LATER]) {
@@ -109,12 +116,13 @@ export function changesOf(draft: EngramDraft, creates = false): readonly (readon
   return parts;
 }
 
+/** Formats an operation's id as `<log tag>.<sequence in base 36>`. A memory's id is that of the operation that created it. */
 export function idOf(scope: Scope, dot: LocalDot): string {
   const log = scope.logs[Math.floor(dot / DOT_LOG)]!;
   return `${log.tag}.${(dot % DOT_LOG).toString(36)}`;
 }
 
-/** Null where this replica does not know the log, or the id is none. */
+/** Parses an id. Returns null if it is malformed or this replica does not know its log. */
 export function dotOfId(scope: Scope, id: string): LocalDot | null {
   const point = id.indexOf('.');
   const log = point === -1 ? null : scope.logOf(id.slice(0, point));
@@ -122,9 +130,9 @@ export function dotOfId(scope: Scope, id: string): LocalDot | null {
   return log === null || !Number.isSafeInteger(at) ? null : log.index * DOT_LOG + at;
 }
 
-/** One of the answers that are live. */
+/** One live value of a memory, from one write. */
 export interface Answered {
-  /** `<log>.<sequence>` of the operation. */
+  /** The id of the operation, as `<log>.<sequence>`. */
   readonly dot: string;
   readonly key: Uint8Array;
   readonly author: string;
@@ -134,8 +142,10 @@ export interface Answered {
   readonly at: number;
 }
 
-/** How one of several live answers is shown: `fork` shows the newest and says that it is contested; `custom` is pure, and the
- *  same on every replica. */
+/**
+ * How to show several live values. `fork` shows the newest and marks the entry as contested. A `custom` function must be pure and
+ * the same on every replica.
+ */
 export type Choice =
   | 'newest'
   | 'highest-confidence'
@@ -143,18 +153,19 @@ export type Choice =
   | 'fork'
   | { readonly custom: (answers: readonly Answered[]) => string };
 
+/** The host's rules for deriving entries. */
 export interface Reading {
-  /** Whether enough of those who may agreed to this statement; `votes` as they are in the record. */
+  /** Whether a quorum of voters has signed this statement. `votes` are the record's unverified votes. */
   readonly certified: (scope: Scope, statement: Uint8Array, votes: readonly Value[]) => boolean;
-  /** Set in a consensus group: what its members sign for a memory. */
+  /** Set in a consensus group. Returns the hash that its members sign for a memory. */
   readonly groupStatement?: ((engram: memory.EngramRecord) => Uint8Array) | undefined;
-  /** Who this key may speak for; null: for nobody of that name. */
+  /** Returns `named` if this key may write under that name, otherwise null. */
   readonly speaker: (key: Uint8Array, named: string) => string | null;
-  /** How far the word of an author counts at most, the same on every replica: else they would choose differently. */
+  /** Returns an author's maximum authority. It must be the same on every replica, or they would choose different values. */
   readonly ceiling: (author: string) => number;
 }
 
-/** The answers that a record gives, newest first; more than one where concurrent writes say different things. */
+/** Returns a record's distinct live values, newest first. There are several if concurrent writes disagree. */
 export function answersOf(scope: Scope, view: RecordView, reading: Reading): readonly Answered[] {
   const texts = view.fields.get('text')?.items ?? [];
   const objects = view.fields.get('object')?.items ?? [];
@@ -175,7 +186,7 @@ export function answersOf(scope: Scope, view: RecordView, reading: Reading): rea
       author,
       text: texted(same('text') ?? shown(view, 'text')),
       object: object === null ? null : texted(object),
-      // However sure somebody is: never more than what he follows from, or is believed, lets him be.
+      // Confidence is capped by the authority inherited from the sources, and by the author's ceiling.
       confidence: Math.min(number('confidence'), number('authority'), reading.ceiling(author)),
       at: item.log.stamp(item.sequence).ms,
     });
@@ -191,18 +202,18 @@ export interface Derived {
   readonly view: RecordView;
   /** Newest first. */
   readonly answers: readonly Answered[];
-  /** The record as others read it. */
+  /** The entry that readers see. */
   readonly engram: memory.EngramRecord;
 }
 
 type Choices = (type: memory.MemoryType, fact: boolean) => Choice;
 
-/** The answer that is shown, and the others. Null where it is deleted, or unreadable. */
+/** Selects the value to show, and returns it with the alternatives. Returns null if the record is deleted or unreadable. */
 function answered(scope: Scope, view: RecordView | null, choice: Choices, reading: Reading) {
   if (view === null) return null;
   const type = memoryType(shown(view, 'type'));
   const answers = answersOf(scope, view, reading);
-  if (answers.length === 0) return null; // erased, or not an engram
+  if (answers.length === 0) return null; // erased, or not a memory
   const subject = orNull(shown(view, 'subject'));
   const relation = orNull(shown(view, 'relation'));
   const chosen = choice(type, subject !== null && relation !== null);
@@ -212,11 +223,11 @@ function answered(scope: Scope, view: RecordView | null, choice: Choices, readin
   return { view, type, answers, subject, relation, chosen, best, authority };
 }
 
-/** What decides which answer is shown, and what that stands on. */
+/** The mask of the fields needed to determine a memory's author, authority and sources. */
 const STANDING =
   maskOf('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') | (1 << FIELD_DELETED);
 
-/** Whose it is, how far it counts by itself, and what it follows from: a fraction of deriving it. */
+/** Returns a memory's author, own authority and sources, or null if it is unreadable. Much cheaper than `deriveEngram`. */
 export function standingOf(
   scope: Scope,
   record: LocalDot,
@@ -229,7 +240,7 @@ export function standingOf(
   return { author: best.author, authority, sources: elements(read, 'sources').map(texted) };
 }
 
-/** Null where it is deleted, or unreadable. */
+/** Derives a record's entry. Returns null if the record is deleted or unreadable. */
 export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, reading: Reading): Derived | null {
   const said = answered(scope, scope.read(record), choice, reading);
   if (said === null) return null;
@@ -288,19 +299,19 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
   return { view, answers, engram: { ...engram, proposed } };
 }
 
-/** Whether a consensus group decides which memories of this scope count. */
+/** Whether a consensus group decides which memories of this scope are agreed. */
 export function isGoverned(scope: Scope, { groupStatement }: Reading): boolean {
   return groupStatement !== undefined && wholeOf(scope.terms.name) === 'universal';
 }
 
-/** The text that a rule makes of several answers. Null if the conflict stays open. */
+/** Applies a conflict rule to several values and returns the text to show, or null if the conflict stays open. */
 function combinedText(chosen: Choice, answers: readonly Answered[], best: Answered): string | null {
   if (typeof chosen === 'object') return customText(chosen, answers);
   if (chosen === 'fork') return null;
   return chosen === 'merge' ? merged(answers) : best.text;
 }
 
-/** Null if the function throws or returns anything but the text of a memory. */
+/** Runs a custom rule. Returns null if it throws or does not return valid memory text. */
 export function customText({ custom }: Extract<Choice, object>, answers: readonly Answered[]): string | null {
   try {
     const text: unknown = custom(answers.map((each) => ({ ...each, key: Uint8Array.from(each.key) })));
@@ -315,8 +326,10 @@ function importOf(view: RecordView): { readonly key: string; readonly at: number
   return typeof key === 'string' ? { key, at: timeOrNull(at), author: orNull(author) } : null;
 }
 
-/** As much of it as a record holds: what stands beside its text gives way first. Only many who write at once come that far, or somebody
- *  who keeps to no contract. */
+/**
+ * Shrinks an entry to fit in a stored record, giving up other fields before its text. This is needed only after many concurrent
+ * writes, or when a peer ignores the contract's limits.
+ */
 export function fitting(engram: memory.EngramRecord): memory.EngramRecord {
   if (fits(engram)) return engram;
   const values = engram.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
@@ -326,7 +339,7 @@ export function fitting(engram: memory.EngramRecord): memory.EngramRecord {
 }
 
 function fits(engram: memory.EngramRecord): boolean {
-  // In JSON a character takes six at most.
+  // JSON escaping turns one character into at most six, so most entries need not be serialized.
   return charsOf(engram) * 6 <= RECORD_CHARS_MAX || canonicalJson(engram).length <= RECORD_CHARS_MAX;
 }
 
@@ -336,7 +349,7 @@ function charsOf(value: unknown): number {
   return Object.values(value).reduce<number>((sum, each) => sum + 4 + charsOf(each), 0);
 }
 
-/** Every text, and every list. */
+/** Recursively truncates every string and array to `most` elements. */
 function shortened<T>(value: T, most: number): T {
   if (typeof value === 'string') return value.slice(0, most) as T;
   if (typeof value !== 'object' || value === null) return value;
@@ -344,7 +357,7 @@ function shortened<T>(value: T, most: number): T {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, shortened(each as unknown, most)])) as T;
 }
 
-/** What is agreed to when a universal memory is: these words of this operation. */
+/** Returns the hash that voters sign for a universal memory. It covers the memory's id, and the id and content of one write. */
 export function statementOf(scope: Scope, record: LocalDot, { dot, text, object }: Answered): Uint8Array {
   const said = canonicalJson(['skein memory universal 1', idOf(scope, record), dot, text, object]);
   return scope.options.crypto.hash(utf8(said));
@@ -368,7 +381,7 @@ export function elements(view: RecordView, field: string): readonly Value[] {
   return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
-/** Of the same event in an episode the accounts of all authors stay, in the order in which it is said to have happened. */
+/** Returns an episode's events in order of their reported times. Different authors' accounts of the same event are all kept. */
 function eventsOf(view: RecordView): readonly memory.EpisodeEvent[] {
   return elements(view, 'events')
     .flatMap((each) => (Array.isArray(each) ? [each as readonly Value[]] : []))
@@ -381,14 +394,17 @@ function eventsOf(view: RecordView): readonly memory.EpisodeEvent[] {
     .toSorted((a, b) => a.at - b.at || (a.id < b.id ? -1 : a.id > b.id ? 1 : a.author < b.author ? -1 : 1));
 }
 
-/** As many of the last ones as fit; the log has them all. */
+/** Returns as many of the latest events as fit. The log keeps all of them. */
 function latest(events: readonly memory.EpisodeEvent[], charsMax: number): readonly memory.EpisodeEvent[] {
   let [from, left] = [events.length, charsMax];
   while (from > 0 && (left -= canonicalJson({ ...events[from - 1]! }).length + 1) >= 0) from -= 1;
   return events.slice(from);
 }
 
-/** Null also where it has grown too large for a record, or this host cannot merge what several wrote. */
+/**
+ * Returns the document in base64, or null if there is none, it is too large for a record, or this host cannot merge concurrent
+ * edits.
+ */
 function documentOf(view: RecordView): string | null {
   const bytes = shown(view, 'document');
   const text = bytes instanceof Uint8Array && view.fields.get('document')?.contested !== true ? base64(bytes) : null;
@@ -403,7 +419,7 @@ function merged(answers: readonly Answered[]): string {
     .slice(0, memory.TEXT_CHARS_MAX);
 }
 
-/** What the operation of an item said in another field. */
+/** Returns the value that an item's operation wrote to another field. */
 function of(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
   return field?.items.find((each) => each.log === log && each.sequence === sequence)?.value;
 }
@@ -421,12 +437,15 @@ export function createdAt(scope: Scope, record: LocalDot): number | null {
 const TYPES = new Set<unknown>(['instant', 'episodic', 'semantic', 'procedural']);
 const STATUSES = new Set<unknown>(['verified', 'observed', 'inferred', 'reported', 'assumed']);
 
-// What others write is of any form: it is shown as something that every reader can take.
+// Peers can write any value, so an unknown type is read as `semantic`.
 function memoryType(value: Value): memory.MemoryType {
   return TYPES.has(value) ? (value as memory.MemoryType) : 'semantic';
 }
 
-/** `[status, words]` is what somebody found who checked just these words: of any others it says nothing. */
+/**
+ * Returns the epistemic status. A stored `[status, hash]` pair is a verification result, and applies only while the content still
+ * has that hash. A plain `verified` without a hash is ignored.
+ */
 function statusOf(view: RecordView, said: Said): memory.EpistemicStatus {
   const value = shown(view, 'status');
   const [found, words] = Array.isArray(value) ? (value as readonly Value[]) : [value, null];
@@ -437,18 +456,18 @@ function statusOf(view: RecordView, said: Said): memory.EpistemicStatus {
 
 type Said = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation' | 'object'>;
 
-/** The same for memories that say the same about the same time, however it is written. */
+/** Returns a key that is equal for memories with the same content and validity period, ignoring the text's case and spacing. */
 export function gistOf({ text, subject, relation, object, validFrom, validTo }: memory.EngramRecord): string {
   const words = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
   return JSON.stringify([words, subject, relation, object, validFrom, validTo]);
 }
 
-/** Equal for memories with the same tags. */
+/** Returns a key that is equal for memories with the same tags. */
 export function tagsOf({ tags }: Pick<memory.EngramRecord, 'tags'>): string {
   return JSON.stringify(tags.toSorted());
 }
 
-/** What a check is about. */
+/** Hashes the content that a verification applies to. */
 export function wordsOf({ text, subject, relation, object }: Said): string {
   return sha256Hex(canonicalJson([text, subject, relation, object]));
 }
@@ -462,6 +481,7 @@ function orNull(value: Value): string | null {
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
+/** Clamps a value to an integer from 0 to `most`. Anything but a number becomes 0. */
 function whole(value: Value, most: number): number {
   return typeof value === 'number' ? Math.min(most, Math.max(0, Math.trunc(value))) : 0;
 }
