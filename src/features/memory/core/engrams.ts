@@ -1,6 +1,10 @@
 /**
- * What an agent does with its own memories: learns, experiences, attends, revises, puts away, takes back, makes known, and says
- * whether what somebody said holds. Who speaks is stamped by the host; a memory never has more authority than what it follows from.
+ * The part of the memory actor that handles an agent's requests on individual memories: learn, record an episode, attend (add a
+ * short-lived `instant` memory), revise, archive, retract, erase, promote to a wider scope, refine a skill, and verify another
+ * agent's claim.
+ *
+ * It checks access, and takes the author from the request's sender. A memory's authority (the cap on its confidence, in
+ * thousandths) never exceeds that of its sources.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
@@ -20,26 +24,27 @@ import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
 import type { Written } from './writer.ts';
 
+/** The default lifetime of an instant memory. */
 const KEEP: Millis = 600_000;
-const INSTANT_MAX = 64; // what one instance attends to at once; a person holds seven
+const INSTANT_MAX = 64; // instant memories per agent instance; the oldest expires when there are more
 
-/** A change of one of these would void the signatures of a consensus group. */
+/** Changing one of these fields would invalidate the signatures of a consensus group. */
 const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
 
-/** As it comes: which instance speaks was looked at already. */
+/** The content of a write request. Its `instance` has already been used to identify the sender, and `document` is in base64. */
 type Said = Omit<EngramDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
 
 export class Engrams implements Part {
   readonly name = 'engram';
   readonly rights: Rights;
   readonly erasures: Erasures;
-  /** Set in a consensus group. */
+  /** Whether the consensus group has replaced a memory. The actor sets this if there is a group. */
   isReplaced: (id: string) => boolean = () => false;
   readonly #scopes: Scopes;
   readonly #config: MemoryConfig;
   readonly #host: string;
   readonly #writerOf: (scope: string, now: Millis) => string | null;
-  /** Instant memories of each instance, oldest first. */
+  /** By instance scope, the ids of its instant memories, oldest first. */
   readonly #instants: Map<string, string[]> = new Map();
 
   constructor(
@@ -57,7 +62,7 @@ export class Engrams implements Part {
     this.#writerOf = writerOf;
   }
 
-  /** Something is still to be erased. */
+  /** Whether erasure tasks are pending. */
   get erasing(): boolean {
     return this.erasures.busy;
   }
@@ -120,13 +125,13 @@ export class Engrams implements Part {
     else this.#instants.set(scope.name, left);
   }
 
-  /** Instant memories of an instance, newest first. */
+  /** Returns the instant memories of an instance scope, newest first. */
   attended(scope: string): readonly memory.EngramRecord[] {
     const ids = this.#instants.get(scope) ?? [];
     return ids.toReversed().flatMap((id) => this.#scopes.get(scope)?.read(id) ?? []);
   }
 
-  /** Writes a new memory for who speaks, where he may. */
+  /** Creates a memory in the scope `named`, with the sender as its author, if the sender may write there. */
   learn(heard: Heard, named: string, said: Said): memory.MemoryAnswer {
     return isVerdict(said.relation) ? no('invalid', VERDICTS) : this.#learn(heard, named, said);
   }
@@ -145,6 +150,7 @@ export class Engrams implements Part {
     return answerOf(scope, scope.create({ confidence: 1000, status, ...draft }, now));
   }
 
+  /** Checks access, policy, the primary and the region. Returns the error, or null if the write is allowed. */
   #refuse(speaker: Speaker, name: string, heard: Heard): memory.MemoryAnswer | null {
     const { out, now } = heard;
     const settings = this.#scopes.settings(name);
@@ -162,7 +168,10 @@ export class Engrams implements Part {
     );
   }
 
-  /** What is said, with who says it and the authority that its sources leave it. */
+  /**
+   * Validates the content, and adds the author and the authority that the sources allow. Returns an error answer if it is
+   * invalid.
+   */
   #draft(said: Said, speaker: Speaker): EngramDraft | (memory.MemoryAnswer & { readonly ok: false }) {
     if (said.status === 'verified') {
       return no('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
@@ -184,7 +193,10 @@ export class Engrams implements Part {
     };
   }
 
-  /** Null where it is not here, or not for who asks: nobody learns which. */
+  /**
+   * Returns the memory, or null if it is missing or the sender may not read it. The two cases look the same, so that nothing
+   * leaks.
+   */
   readable(id: string, speaker: Speaker): memory.EngramRecord | null {
     return this.#open(id, speaker)?.read(id) ?? null;
   }
@@ -218,7 +230,7 @@ export class Engrams implements Part {
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
       );
     }
-    // Who cannot merge would put his own in the place of all others.
+    // Without the merge function, this write would replace all concurrent edits of the document.
     if (said.document !== undefined && !this.#scopes.folds(YJS)) {
       return no('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
     }
@@ -228,7 +240,7 @@ export class Engrams implements Part {
     return answerOf(scope, write(scope, draft));
   }
 
-  /** For the author, a leader of the federation, and who answers for this host. */
+  /** Applies a write that only the memory's author, a federation leader or an operator of this host may make. */
   #own(id: string, heard: Heard, write: (scope: EngramScope) => Written): memory.MemoryAnswer {
     const { speaker } = heard;
     const engram = this.readable(id, speaker);
@@ -239,7 +251,7 @@ export class Engrams implements Part {
     return this.#change(id, heard, write, {});
   }
 
-  /** Also a memory that was withdrawn, whose text is still in the log. */
+  /** Erases a memory. This also works on a withdrawn one, whose text is still in the log. */
   #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, heard: Heard): memory.MemoryAnswer {
     const { speaker, out } = heard;
     const scope = this.#open(id, speaker);
@@ -279,15 +291,18 @@ export class Engrams implements Part {
     return answer;
   }
 
+  /** Tracks an instant memory and schedules its expiry. */
   #expect(id: string, scope: string, at: Millis, out: Effects): void {
     const ids = [...(this.#instants.get(scope) ?? []), id];
     this.#instants.set(scope, ids);
     out.timer(`${this.name}/${id}`, at);
-    // The oldest makes room: it ends now.
+    // Over the limit: expire the oldest one now.
     if (ids.length > INSTANT_MAX) out.timer(`${this.name}/${ids[0]!}`, 0);
   }
 
-  /** A copy with its origin, never a move: logs and rights belong to a scope. */
+  /**
+   * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and permissions belong to a scope.
+   */
   #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
     const from = this.readable(id, heard.speaker);
     if (from === null) return no('not-found', `there is no memory ${id} that ${heard.speaker.name} may read`);
@@ -312,7 +327,7 @@ export class Engrams implements Part {
     return this.learn(heard, before.scope, what);
   }
 
-  /** Evidence is a memory like any other: by somebody else than the author, and once for each claim. */
+  /** Stores a verification as an ordinary memory and updates the claim's status. An author cannot verify their own claim. */
   #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, heard: Heard): memory.MemoryAnswer {
     const { speaker, now, out } = heard;
     const claim = this.readable(id, speaker);
@@ -331,6 +346,7 @@ export class Engrams implements Part {
   }
 }
 
+/** The relations of verifications that confirm and refute a claim. The subject is the claim's author, and the object its id. */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
 const VERDICTS = 'a verification cannot be written directly: call verify() on a memory of another agent';
@@ -339,10 +355,14 @@ export function isVerdict(relation: string | null | undefined): boolean {
   return relation === TRUST_HOLDS || relation === TRUST_FAILS;
 }
 
-/** How far an agent trusts another one itself, in thousandths: subject the other, object the number. */
+/**
+ * The relation by which an agent vouches for another. The subject is the other agent, and the object is the trust in thousandths.
+ */
 export const TRUST_VOUCH = 'trust:vouch';
 
-/** What a copy in another scope says, and where it is from. An instance stays unnamed outside. */
+/**
+ * Returns the content for a copy in another scope, with its origin. The name of an instance scope is private, so it is left out.
+ */
 export function copyOf(from: memory.EngramRecord): Said {
   const { id, scope, type, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events, document } =
     from;

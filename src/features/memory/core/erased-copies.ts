@@ -1,25 +1,29 @@
-/** Finds the copies of a memory, and the memories that name it as a source, so that an erasure can reach them. */
+/**
+ * An index from a memory to its copies and to the memories that list it as a source (together, its "followers"), so that an
+ * erasure can reach them.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 
-/** Withdrawn copies. They have no engram record any more, but their text is still in the log. */
+/** Stores the lineage of withdrawn copies. They no longer have an entry, but their text is still in the log. */
 const COPY_TABLE = 'copy';
-/** Ends the origin of a memory that repeats the text of all its sources. */
+/** The suffix of the `origin` of a consolidated memory, which has the same text as all its sources. */
 export const CONSOLIDATED = '#consolidated';
 /** The kind of link from a merged memory to a side of the conflict whose text it includes. */
 export const MERGED_FROM = 'merged-from';
+/** Extracts the original's id from the `origin` of a copy. */
 const COPIED = /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/;
 
 export type Lineage = {
   readonly origin: string | null;
-  /** The memories whose text it holds. */
+  /** The memories whose text this one contains. */
   readonly originals: readonly string[];
   readonly sources: readonly string[];
 };
 
 export class Copies {
   readonly #lineages: Map<string, Lineage> = new Map();
-  /** By original or source. */
+  /** By the id of an original or source, the ids of its followers. */
   readonly #followers: Map<string, Set<string>> = new Map();
   readonly #withdrawn: Set<string> = new Set();
 
@@ -29,7 +33,7 @@ export class Copies {
     this.#add(key, value as Lineage);
   }
 
-  /** Returns the originals that were not known before. */
+  /** Indexes a memory. Returns those of its originals that were not known before. */
   note(engram: memory.EngramRecord): readonly string[] {
     const { id, origin, sources } = engram;
     if (origin === null && sources.length === 0) return [];
@@ -39,6 +43,7 @@ export class Copies {
     return added;
   }
 
+  /** Stores the lineage of a copy that was withdrawn, so that a later erasure of its original still reaches it. */
   withdrawn(id: string, out: Effects): void {
     const lineage = this.#lineages.get(id);
     if (lineage === undefined || this.#withdrawn.has(id)) return;
@@ -77,6 +82,7 @@ export function isConsolidated({ origin }: memory.EngramRecord): boolean {
   return origin?.endsWith(CONSOLIDATED) === true;
 }
 
+/** Returns the ids of the conflict sides that were merged into this memory. */
 export function mergedInto({ links, sources }: memory.EngramRecord): readonly string[] {
   return links.flatMap(({ kind, to }) => (kind === MERGED_FROM && sources.includes(to) ? [to] : []));
 }

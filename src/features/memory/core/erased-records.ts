@@ -1,6 +1,7 @@
 /**
- * What the log says about a record that was withdrawn or erased. A withdrawal is one delete operation. An erasure that also applies
- * to copies adds a second one, which supersedes only the first. That tombstone survives compaction, and earlier releases accept it.
+ * Reads and writes the tombstones of memories. A withdrawal is one delete operation, and leaves the text in the log. An erasure
+ * that also applies to copies adds a second delete, which supersedes only the first. That tombstone survives compaction, and
+ * earlier releases accept it.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { dotOfId } from './engram.ts';
@@ -13,7 +14,7 @@ import type { Written } from './writer.ts';
 
 const operation = new OperationReader();
 
-/** Null if the record is live or unknown. */
+/** Returns how a memory was deleted, or null if it is live or unknown. */
 export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | 'erased' | null {
   const record = dotOfId(scope, id);
   if (record === null || scope.fold.isUnchanged(record)) return null;
@@ -28,7 +29,7 @@ export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | '
   return found;
 }
 
-/** The ids of the records that are live, or only withdrawn. */
+/** Returns the ids of the records that are live or only withdrawn. */
 export function unerasedIds(scope: EngramScope): string[] {
   const ids = Array.from(scope.scope.fold.records(), (record) => scope.idOf(record));
   return ids.filter((id) => tombstoneOf(scope, id) !== 'erased');
@@ -44,6 +45,7 @@ export function holdsText({ scope }: EngramScope, id: string): boolean {
   });
 }
 
+/** Erases the memory's text and leaves the two-delete tombstone, which tells every replica to erase its copies too. */
 export function eraseWithCopies(scope: EngramScope, id: string, now: Millis): Written {
   if (tombstoneOf(scope, id) === null) scope.retract(id, now);
   return scope.erase(id, now);

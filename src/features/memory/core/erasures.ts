@@ -1,6 +1,7 @@
 /**
- * Carries an erasure to everything that holds the memory's text: its copies, what it was consolidated from or into, and revisions
- * written by replicas that had not heard of the erasure. Every replica does this for what it holds, one memory per turn.
+ * Propagates an erasure to everything that contains the memory's text: its copies, the memories that it was consolidated from or
+ * into, and revisions by replicas that had not yet received the erasure. Every replica does this for its own data, as durable
+ * tasks that each handle one memory per turn.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -16,24 +17,26 @@ import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
 import type { Written } from './writer.ts';
 
+/** Pending erasure tasks, keyed by memory id and task kind. */
 const TASK_TABLE = 'doomed';
-/** By the id that was asked for: the `ErasureReport`, until the caller has had time to read it. */
+/** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
 export const ERASURE_TABLE = 'erasure';
 const REPORT_KEPT: Millis = 3_600_000;
-const KEPT_MAX = 400; // below what a record holds
+const KEPT_MAX = 400; // keeps a report below the size limit of a record
 const TASK_TIMER = 'engram/erase ';
 const REPORT_TIMER = 'engram/report ';
 
-/** A memory that holds erased text and could not be erased. */
+/** A memory that contains erased text but could not be erased. */
 export type KeptMemory = {
   readonly id: string;
   /**
-   * `in-use`: a duplicate that is not archived, or that another memory names as a source. `not-owned`: another agent's duplicate.
-   * `refused`: this replica may not write to its scope, or a policy forbids it. `pending`: it is erased, but a `ctx.learn` with its
-   * text has not been stored or discarded yet.
+   * - `in-use`: a duplicate that is not archived, or that another memory lists as a source.
+   * - `not-owned`: another agent's duplicate.
+   * - `refused`: this replica may not write to its scope, or a policy forbids it.
+   * - `pending`: it is erased, but a `ctx.learn` with its text has not been stored or discarded yet.
    */
   readonly reason: 'in-use' | 'not-owned' | 'refused' | 'pending';
-  /** The cause, for people. */
+  /** A human-readable explanation. */
   readonly message: string;
 };
 
@@ -44,8 +47,10 @@ export type ErasureReport = {
 };
 
 /**
- * copy: erase it with its own copies. alone: erase only it. follower: erase it if it turns out to be a consolidation. rest: erase
- * what arrived for a record after it was erased.
+ * - `copy`: erase the memory and its own copies.
+ * - `alone`: erase only the memory.
+ * - `follower`: the memory lists the erased one as a source. Erase it if it turns out to be a consolidation.
+ * - `rest`: erase operations that arrived for a record after it was erased.
  */
 type TaskKind = 'copy' | 'alone' | 'follower' | 'rest';
 
@@ -55,10 +60,10 @@ interface Task {
   readonly job: Job;
 }
 
-/** After a restart the tasks continue, but nobody waits for a report. */
+/** One erasure, shared by its tasks, with the totals for its report. After a restart the tasks continue without a report. */
 interface Job {
   readonly speaker: Speaker;
-  /** What the erased memory said, if this host was asked to erase it. */
+  /** The content key of the erased memory, if the request was made on this host. */
   readonly gist: string | null;
   readonly kept: Map<string, KeptMemory>;
   readonly recipients: Set<string>;
@@ -66,7 +71,7 @@ interface Job {
 }
 
 export class Erasures {
-  /** Hears of each erased memory, possibly several times, and returns the agents that were given a copy. */
+  /** Called for each erased memory, possibly several times. Returns the agents with which the memory was shared. */
   onErased: (id: string, turn: Turn) => readonly string[] = () => [];
   readonly #scopes: Scopes;
   readonly #rights: Rights;
@@ -74,9 +79,11 @@ export class Erasures {
   readonly #copies = new Copies();
   readonly #tasks: Map<string, Task> = new Map();
   readonly #jobs: Map<string, Job> = new Map();
-  /** Erased here, with their copies already scheduled. */
+  /** Ids that this host has erased, and whose copies are already scheduled. */
   readonly #handled: Set<string> = new Set();
-  /** Records whose text this host tried and failed to erase. Trying again would write without end. */
+  /**
+   * Records whose text this host tried and failed to erase. They are not retried, because that would write operations forever.
+   */
   readonly #stuck: Set<string> = new Set();
 
   constructor(scopes: Scopes, rights: Rights, host: string) {
@@ -99,7 +106,7 @@ export class Erasures {
     out.timer(TASK_TIMER + key, now);
   }
 
-  /** False if the timer is not one of these. */
+  /** Handles a timer. Returns false if it is not an erasure timer. */
   timer(timer: string, turn: Turn): boolean {
     if (timer.startsWith(REPORT_TIMER)) {
       turn.out.put(ERASURE_TABLE, timer.slice(REPORT_TIMER.length), null);
@@ -124,14 +131,17 @@ export class Erasures {
     if (turn !== null) for (const id of gone) this.#gone(id, turn);
   }
 
-  /** Whether there is anything to erase of a memory that can no longer be read. */
+  /** Whether a memory that is no longer readable still has text or copies to erase. */
   hasRemains(scope: EngramScope, id: string): boolean {
     const tombstone = tombstoneOf(scope, id);
     if (tombstone !== 'erased') return tombstone !== null;
     return holdsText(scope, id) || this.#copies.followersOf(id).some(([, { originals }]) => originals.includes(id));
   }
 
-  /** Erases a memory for a speaker who may do so. `kept` is what is known by now; the report has the rest. */
+  /**
+   * Erases a memory. The caller must have checked permission. `kept` lists the memories found so far that cannot be erased, and
+   * the report has the final list.
+   */
   begin(name: string, id: string, withCopies: boolean, speaker: Speaker, turn: Turn): { written: Written; kept: string[] } {
     const scope = this.#scopes.use(name, turn.out);
     const engram = scope.read(id);
@@ -142,7 +152,7 @@ export class Erasures {
     return { written, kept: [...job.kept.keys()] };
   }
 
-  /** Erases the copies that were accepted from `agent` of its memory `id`. */
+  /** Erases the copies of `agent`'s shared memory `id` that were accepted on this host. */
   eraseAccepted(agent: string, id: string, turn: Turn): void {
     for (const [copy, { origin }] of this.#copies.followersOf(id)) {
       if (origin === `${agent}#${id}`) this.#schedule('copy', copy, jobOf(this.#host), turn);
@@ -203,7 +213,7 @@ export class Erasures {
     }
   }
 
-  /** The memories that it was consolidated or merged from. */
+  /** Returns the memories that this one was consolidated or merged from. */
   #partsOf(scope: EngramScope, engram: memory.EngramRecord, speaker: Speaker): readonly memory.EngramRecord[] {
     if (!mayRead(speaker, scope.name, this.#scopes.settings(scope.name))) return [];
     const read = (ids: readonly string[]): readonly memory.EngramRecord[] => ids.flatMap((each) => scope.read(each) ?? []);
@@ -223,7 +233,7 @@ export class Erasures {
     return scope.isSource(id) ? { id, reason: 'in-use', message: 'it has the same text and other memories depend on it' } : null;
   }
 
-  /** Earlier releases did not mark what they consolidated. */
+  /** Detects a consolidated memory by its content, because earlier releases did not mark them. */
   #isConsolidation(scope: EngramScope, id: string, { gist }: Job): boolean {
     const engram = scope.read(id);
     if (engram === null) return false;
@@ -260,6 +270,7 @@ export class Erasures {
     out.timer(TASK_TIMER + key, now);
   }
 
+  /** Stores the reports once no tasks remain. */
   #report({ now, out }: Turn): void {
     if (this.busy) return;
     for (const [id, { copies, kept, recipients }] of this.#jobs) {

@@ -1,15 +1,17 @@
 /**
- * Groups of agents that share a collective scope. Who is in one, in which role, and how far they trust each other stands in a
- * scope of its own, `control/<id>`, that only its founder's host writes and every member's host holds: one order, signed, on disk
- * everywhere. What it says becomes the settings of both scopes on each host by itself.
+ * Manages federations: groups of agents that share the scope `collective/<id>`.
  *
- *   founder ── federate ──▶ control/<name>~<key>        invited agent ── join ──▶ own host ── apply ──▶ founder's host
- *   member's host ◀── joined ── founder's host,  then both scopes come like any other
+ * Members, roles and trust rules are entries of a second scope, `control/<id>`. Only the founder's host writes it and every
+ * member's host replicates it, so all hosts store the same signed history. Each host derives the settings of both scopes from it.
  *
- * A sealed federation has keys there too, each boxed for one host: relays hold the scope and get none. Who leaves makes the next one
- * necessary, so that he reads nothing that is written later.
+ *   founder ── federate ──▶ control/<name>~<key>
+ *   invited agent ── join ──▶ own host ── apply ──▶ founder's host ── joined ──▶ own host, which then syncs both scopes
  *
- * Who leaves or is revoked leaves a cut: what others held of him by then stands, nothing later counts, whenever it arrives.
+ * In an encrypted (`sealed`) federation, the control scope also has the group keys, each encrypted ("boxed") for one host. Relays
+ * replicate the scope but get no key. The key is rotated when a member leaves, so that it cannot read later writes.
+ *
+ * When a member leaves or is revoked, the lengths of its logs are recorded. Operations up to those lengths stay valid. Later ones
+ * are ignored, whenever they arrive.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -24,21 +26,22 @@ import type { Syncs } from './syncs.ts';
 
 const MEMBER = 'federation:member';
 const RULES = 'federation:rules';
-/** Payload: a domain. Value: names of hosts. */
+/** The activity that looks up federation leaders. It takes a domain and returns host addresses. */
 export const DISCOVER_ACTIVITY = 'memory.discover';
 const DISCOVERED_MAX = 16;
-/** By agent: where he was met. */
+/** By agent, the host on which an operator last reported it. */
 const PLACE_TABLE = 'place';
-/** By federation: what is still to be written of it. */
+/** By federation, the control entries that are queued to be written. */
 const OWED_TABLE = 'owed';
+/** The prefix of the timers that write queued control entries. */
 const OWING = 'federation/owed/';
-const OWED_STEP = 4; // lines that are written in one turn, beside what a leader says: each takes 0.1 ms with its key, its signature and its engram
+const OWED_STEP = 4; // queued entries written per turn; each takes about 0.1 ms to encrypt, sign and derive
 
-/** What a host knows of a federation, for who answers for it. */
+/** What this host knows about a federation, for its operator. */
 export interface FederationView {
   readonly id: string;
   readonly sealed: boolean;
-  /** Whether this host has the newest key; of an open one always. */
+  /** Whether this host has the newest group key. Always true for an unencrypted federation. */
   readonly readable: boolean;
   readonly members: readonly memory.FederationMember[];
 }
@@ -52,15 +55,18 @@ interface Invited {
 interface Rules {
   readonly trust: memory.TrustRules;
   readonly region: string | null;
-  /** What newcomers read of a sealed one. */
+  /** Set if the federation is encrypted. New members can read either `all` memories or only those written `later`. */
   readonly sealed?: 'all' | 'later';
   readonly placing?: memory.Placing;
 }
 
-/** One line of the control scope: what an agent is to the federation. */
+/** An agent's membership status, stored as one entry of the control scope. */
 type Standing = { readonly invited: Invited } | { readonly member: memory.FederationMember } | { readonly former: Former };
 
-/** A line of a control scope that is still to be written: one of hundreds. */
+/**
+ * A queued control entry: an invitation, or group key `number` for the host with the public keys `key` and `box`. There can be
+ * hundreds.
+ */
 type Owed = { readonly invited: Invited } | { readonly number: number; readonly key: string; readonly box: string };
 
 interface Place {
@@ -83,12 +89,12 @@ export class Federations implements Part {
   readonly #key: string;
   readonly #boxes: KeyBoxes;
   readonly #all: Map<string, Federation> = new Map();
-  /** Whom discovery is to find a leader for. */
+  /** Join requests that wait for discovery to find the leader, by activity key. */
   readonly #looking: Map<string, { readonly federation: string; readonly member: memory.FederationMember }> = new Map();
 
   readonly #places: Map<string, Place> = new Map();
   readonly #owed: Map<string, readonly Owed[]> = new Map();
-  /** By federation and agent: hosts that have not said no. */
+  /** By federation and agent, how many of the hosts that were sent a join request have not refused it yet. */
   readonly #applied: Map<string, number> = new Map();
 
   constructor(scopes: Scopes, syncs: Syncs, config: MemoryConfig, host: string, key: Uint8Array, boxes: KeyBoxes) {
@@ -112,7 +118,9 @@ export class Federations implements Part {
     ];
   }
 
-  /** A host may have died between hearing who is in a federation and acting on it. */
+  /**
+   * Restores the state and applies each control scope again, because the host may have crashed between storing and applying it.
+   */
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
     if (table === PLACE_TABLE) this.#places.set(key, value as unknown as Place);
     if (table === OWED_TABLE) {
@@ -138,7 +146,10 @@ export class Federations implements Part {
     return { ok: true };
   }
 
-  /** Where an agent hears: on the host that a federation names, else where it spoke or was met last; null: nobody here knows. */
+  /**
+   * Returns an agent's host: the one in its federation membership, or else the one where it last wrote or was reported. Returns
+   * null if that is unknown.
+   */
   hostOf(agent: string): string | null {
     for (const id of this.#all.keys()) {
       const member = this.members(id).find((each) => each.agent === agent);
@@ -160,7 +171,7 @@ export class Federations implements Part {
     return null;
   }
 
-  /** Whether a host speaks for an agent: the one where he is, or, of whom nobody has heard yet, whichever says so. */
+  /** Whether a host may act for an agent. It must be the agent's known host. For an unknown agent, any host is accepted. */
   speaksFor(host: string, agent: string): boolean {
     return (this.hostOf(agent) ?? host) === host;
   }
@@ -173,7 +184,7 @@ export class Federations implements Part {
     });
   }
 
-  /** Federations that an agent is in, with their rules of trust. */
+  /** Returns the federations that an agent belongs to, with their trust rules. */
   of(agent: string): readonly { readonly trust: memory.TrustRules; readonly members: readonly memory.FederationMember[] }[] {
     return [...this.#all].flatMap(([id, { rules }]) => {
       const members = this.members(id);
@@ -187,10 +198,11 @@ export class Federations implements Part {
       const { scope, id: engram, subject, relation, text } = each;
       if (!scope.startsWith('control/') || subject === null) continue;
       if (relation === GROUP_KEY) {
-        // When the room is loaded its scopes had the keys before they opened.
+        // There is no turn during startup, when the scopes have already been given their keys.
         for (const name of turn === null ? [] : this.#scopes.hearKey(each)) {
           this.#scopes.use(name, turn!.out).lookAgain();
-          turn!.out.timer(`${this.name}/${scope.slice('control/'.length)}`, turn!.now); // and is shown with the next input
+          // The next turn derives the newly readable entries.
+          turn!.out.timer(`${this.name}/${scope.slice('control/'.length)}`, turn!.now);
         }
         continue;
       }
@@ -208,11 +220,12 @@ export class Federations implements Part {
       turn?.out.timer(`${this.name}/${id}`, turn.now);
       if (this.#leads(id)) led.add(id);
     }
-    // In the same commit, because the caller may close the memory at once, and a sync offers scopes by their stored settings.
+    // The leader applies the settings in the same commit, because the caller may close the memory at once, and a sync offers
+    // scopes by their stored settings.
     if (turn !== null) for (const id of led) this.timer(`${this.name}/${id}`, turn);
   }
 
-  /** What the control scope says becomes true here. */
+  /** Writes queued control entries, or applies a federation's control scope to the settings of its two scopes. */
   timer(key: string, turn: Turn): void {
     if (key.startsWith(OWING)) return this.#owe(key.slice(OWING.length), [], turn);
     const id = key.slice(this.name.length + 1);
@@ -339,7 +352,7 @@ export class Federations implements Part {
     return reason === null ? { ok: true } : no('denied', reason);
   }
 
-  /** Keys for who has just come: all that there are, or a new one that opens nothing older. */
+  /** Gives a new member all existing group keys or, if it may read only later memories, rotates to a new key. */
   #dealTo(id: string, member: memory.FederationMember, turn: Turn): void {
     const { sealed } = this.#all.get(id)!.rules;
     const { latest } = this.#scopes.keysOf(`collective/${id}`);
@@ -350,17 +363,17 @@ export class Federations implements Part {
     else for (let number = 1; number <= latest; number++) this.#deal(id, number, [member], turn);
   }
 
-  /** Boxes one key for the hosts of these members: first of all for this one, which writes with it from now on. */
+  /** Queues one group key for the hosts of these members. This host comes first, because it writes with the key from now on. */
   #deal(id: string, number: number, members: readonly memory.FederationMember[], turn: Turn): void {
     const hosts = new Map(members.filter(({ role }) => role !== 'relay').map(({ key, box = '' }) => [key, box]));
     const lines = [...hosts].map(([key, box]) => ({ number, key, box }));
     this.#owe(id, [...lines.filter(({ key }) => key === this.#key), ...lines.filter(({ key }) => key !== this.#key)], turn);
   }
 
-  /** Writes some of the lines now and the others soon, whatever happens to this host. */
+  /** Adds control entries to the durable queue and writes the first few. A timer writes the rest. */
   #owe(id: string, more: readonly Owed[], { now, out }: Turn): void {
     const before = this.#owed.get(id) ?? [];
-    // What is new comes first: nobody is to wait for a key that is in use.
+    // New entries go first, so that no member waits long for the key that is in use.
     const all = [...more, ...before];
     for (const line of all.slice(0, OWED_STEP)) {
       if ('number' in line) {
@@ -390,12 +403,12 @@ export class Federations implements Part {
     return rules.region === null || rules.region === region ? null : elsewhere(id, rules.region, host, out);
   }
 
-  /** The first that is heard of a federation on a member's host: where its control scope comes from. */
+  /** Handles the reply to a join request. On acceptance, starts replicating the control scope from the founder's host. */
   #joined(joined: memory.Joined, heard: Heard): null {
     const { envelope, now, out } = heard;
     const { federation: id, agent, accepted, region } = joined;
     const left = (this.#applied.get(`${id} ${agent}`) ?? 0) - 1;
-    if (left < 0) return null; // nobody applied: no stranger makes an agent a member
+    if (left < 0) return null; // unsolicited: another host cannot make an agent a member
     this.#applied.set(`${id} ${agent}`, left);
     if (!accepted && left > 0) return null;
     this.#applied.delete(`${id} ${agent}`);
@@ -457,7 +470,7 @@ export class Federations implements Part {
     return { ok: true };
   }
 
-  /** `who`: an agent, or a host that an agent speaks from. */
+  /** Revokes a member, given by its agent name or host address, and rotates the group key. */
   #revoke(id: string, who: string, turn: Turn): memory.MemoryAnswer {
     const { now, out } = turn;
     const member = this.members(id).find((each) => each.agent === who || each.host === who);
@@ -504,6 +517,7 @@ export class Federations implements Part {
   }
 }
 
+/** Records a region violation in the ledger and returns the error message. */
 function elsewhere(id: string, region: string, host: string, out: Turn['out']): string {
   out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: `collective/${id}`, region, host } });
   return `${id} is restricted to region ${region}`;

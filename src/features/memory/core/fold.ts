@@ -1,8 +1,13 @@
 /**
- * The state of a scope: which items of which operations are live, that is, superseded by no other operation that counts. Causality
- * alone decides it; stamps matter only to who reads concurrent values. Operations come in any order: what supersedes an operation
- * that has not come yet is remembered until it does. Keeps a digest of every record in a sketch, so that two replicas that have
- * compacted their histories differently can still find what they differ in.
+ * Folds (applies) the operations of a memory scope into its state: for each record, the items that are still live. An item is one
+ * field change of an operation, and is live until another valid operation supersedes it. A set of items is a 32-bit mask, and a
+ * `LocalDot` identifies an operation, or the record that it created.
+ *
+ * Only causality decides what is live. Timestamps matter only when concurrent values are read. Operations of different logs may
+ * arrive in any order, so a supersession of an operation that has not arrived yet is remembered (in `early`) until it does.
+ *
+ * A digest of every record is kept in a set-reconciliation sketch, so that two replicas can find their differences even if they
+ * compacted their logs differently.
  */
 import { LargeMap, RibltSketch } from '../../../core/structures/index.ts';
 import type { Backlog } from './backlog.ts';
@@ -14,7 +19,7 @@ const erased = new OperationReader();
 
 export interface FoldRules {
   readonly logs: readonly Log[];
-  /** Whether this author may erase what that one wrote. */
+  /** Whether the key `author` may erase operations signed by the key `target`. */
   readonly mayErase: (author: Uint8Array, target: Uint8Array) => boolean;
   readonly salt: readonly [number, number];
   readonly cells: number;
@@ -22,22 +27,22 @@ export interface FoldRules {
 
 export class Fold {
   sketch: RibltSketch;
-  /** Hears what was said about which record; null where nobody looks. */
+  /** Notified of every changed record, so that its entry is derived again. Null if no entries are derived. */
   backlog: Backlog | null = null;
   readonly #rules: FoldRules;
-  /** By the number of their log. */
+  /** The folded state of each log, by log index. */
   readonly #folded: FoldedLog[];
   readonly #operation = new OperationReader();
   #sketches = true;
 
-  /** `folded`: the logs themselves, or what is folded beside them. */
+  /** `folded` receives the state. It is either the logs themselves, or a separate array for a refold that runs alongside. */
   constructor(rules: FoldRules, folded: FoldedLog[]) {
     this.#rules = rules;
     this.#folded = folded;
     this.sketch = new RibltSketch(rules.cells);
   }
 
-  /** Forgets everything: the logs are folded again from where they begin. */
+  /** Resets the state to what the logs' compacted prefixes contain. All later operations must then be folded again. */
   clear(): void {
     this.sketch = new RibltSketch(this.#rules.cells);
     this.backlog?.noteAll(this.records());
@@ -49,8 +54,8 @@ export class Fold {
   }
 
   /**
-   * Folds everything anew, an operation at a time, while the state is read and written as it was; at the end it is the new one. For when
-   * something no longer counts that did.
+   * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and writable meanwhile. Used when
+   * operations that were already applied become invalid, after a revocation or a fork.
    */
   *again(): Generator<void, void> {
     const { logs } = this.#rules;
@@ -67,15 +72,15 @@ export class Fold {
         yield;
       }
     }
-    yield* next.#follow(); // what came meanwhile
+    yield* next.#follow(); // operations that arrived in the meantime
     for (const log of logs) Object.assign(log, next.#of(log.index));
     this.sketch = next.sketch;
     this.backlog?.noteAll(differ.keys());
   }
 
-  /** As far as the logs are folded, and may be. */
+  /** Folds the valid operations that the current state has already applied, until this fold has caught up. */
   *#follow(): Generator<void, void> {
-    // Until nothing came while it looked through all of them.
+    // Repeat until a whole pass finds nothing new, because operations arrive between steps.
     for (let more = true; more;) {
       more = false;
       for (const log of this.#rules.logs) {
@@ -91,7 +96,7 @@ export class Fold {
     return (this.#folded[log] ??= { folded: this.#rules.logs[log]!.base, records: [], early: new Map() });
   }
 
-  /** Folds much at once: each record is sketched when all that is known of it is there. */
+  /** Runs a bulk load with the sketch disabled, and then builds the sketch once from the final records. */
   load(fold: () => void): void {
     this.#sketches = false;
     fold();
@@ -100,7 +105,7 @@ export class Fold {
     for (const dot of this.records()) this.#show(dot, this.record(dot)!);
   }
 
-  /** What was live where the log was cut. */
+  /** Restores the live items of a log's compacted prefix, and yields their records. */
   *#revive(log: Log): Iterable<LocalDot> {
     const operation = this.#operation;
     for (const [i, sequence] of log.kept.entries()) {
@@ -113,9 +118,9 @@ export class Fold {
     }
   }
 
-  /** What an operation that was cut supersedes in rows of other logs, which may have been cut before it. */
+  /** Applies what a compacted operation supersedes in the rows of other logs, which may have been compacted earlier. */
   #supersede(log: Log, sequence: number): void {
-    const recordDot = this.recordOf(dotOf(log.index, sequence)); // which reads it
+    const recordDot = this.recordOf(dotOf(log.index, sequence)); // also reads the operation into `#operation`
     const record = this.record(recordDot) === null ? null : this.#opened(recordDot);
     const { kind, recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const { logs, mayErase } = this.#rules;
@@ -127,13 +132,14 @@ export class Fold {
     };
     if (creationMask !== 0) one(recordLog, recordSeq, creationMask);
     for (let i = 0; i < supersedes.length; i += 3) one(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
-    // The operations that led here from a live one may be gone, and `operationsOf` must still find the rows that this one supersedes.
+    // Remember this fully superseded operation. Compaction may have dropped the chain that led to it, and `operationsOf` must
+    // still find the rows that it supersedes.
     const dot = dotOf(log.index, sequence);
     const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
     if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
   }
 
-  /** The log has just been cut. What is live does not change. */
+  /** Updates the bookkeeping after a log was compacted. The live items do not change. */
   noteCut(log: Log): void {
     for (const [i, sequence] of log.kept.entries()) {
       if (log.keptMasks[i] !== 0) continue;
@@ -142,7 +148,7 @@ export class Fold {
     }
   }
 
-  /** What is known of the record that this dot created, or will create; to be read. */
+  /** Returns the state of the record that this operation created or will create, or null. Do not modify the result. */
   record(dot: LocalDot): LiveRecord | null {
     const kept = this.#kept(dot);
     if (typeof kept !== 'number') return kept;
@@ -156,12 +162,12 @@ export class Fold {
     return this.#kept(dot) !== null;
   }
 
-  /** Whether nobody said anything about the record since it was created. */
+  /** Whether no operation has changed the record since it was created. */
   isUnchanged(dot: LocalDot): boolean {
     return typeof this.#kept(dot) === 'number';
   }
 
-  /** To be changed. */
+  /** Returns the record's state for modification, creating it if necessary. */
   #opened(dot: LocalDot): LiveRecord {
     const record = this.record(dot) ?? new LiveRecord();
     this.#keep(dot, record);
@@ -176,8 +182,10 @@ export class Fold {
     return at >= 0 && at < records.length ? records[at]! : (early.get(sequence) ?? null);
   }
 
-  /** Of everything that is there or was said about before it came. What is written meanwhile may be among them; where logs are cut
-   *  meanwhile, some come twice. */
+  /**
+   * Yields all records, including those whose creation has not arrived yet. Records written during the iteration may be included,
+   * and a compaction during it can yield some twice.
+   */
   *records(): Generator<LocalDot, void> {
     for (const log of this.#rules.logs) {
       const folded = this.#of(log.index);
@@ -188,7 +196,7 @@ export class Fold {
     }
   }
 
-  /** The record that an operation is about. */
+  /** Returns the record that an operation applies to. */
   recordOf(dot: LocalDot): LocalDot {
     const log = this.#rules.logs[Math.floor(dot / DOT_LOG)]!;
     log.read(dot % DOT_LOG, this.#operation);
@@ -196,7 +204,7 @@ export class Fold {
     return creates ? dot : dotOf(log.logs[recordLog]!, recordSeq);
   }
 
-  /** Everything that was said in a record and is still here: what is live, what that superseded, and so on. */
+  /** Returns the record's operations that are still stored: the live ones and, transitively, those that they supersede. */
   operationsOf(record: LocalDot): readonly LocalDot[] {
     const { logs } = this.#rules;
     const { live = [], bare = null } = this.record(record) ?? {};
@@ -205,7 +213,8 @@ export class Fold {
     for (const dot of all) {
       const log = logs[Math.floor(dot / DOT_LOG)]!;
       const sequence = dot % DOT_LOG;
-      const here = sequence < log.length && log.row(sequence) !== -1 && this.recordOf(dot) === record; // which reads it
+      // `recordOf` also reads it into `operation`.
+      const here = sequence < log.length && log.row(sequence) !== -1 && this.recordOf(dot) === record;
       if (!here || KINDS[operation.kind] === 'erase') all.delete(dot);
       if (!here) continue;
       const { supersedes } = operation;
@@ -214,14 +223,14 @@ export class Fold {
     return [...all];
   }
 
-  /** Nobody will ever speak of this record again, whose tombstone was cut. */
+  /** Removes a record whose tombstone was compacted away. Nothing may refer to it again. */
   forget(dot: LocalDot): void {
     const record = this.record(dot)!;
     this.sketch.remove(record.low, record.high);
     this.#keep(dot, null);
   }
 
-  /** Lets the next operation of a log count. */
+  /** Applies the next operation of a log. */
   next(log: Log): void {
     const folded = this.#of(log.index);
     const sequence = folded.folded;
@@ -230,7 +239,7 @@ export class Fold {
     const dot = dotOf(log.index, sequence);
     const recordDot = operation.creates ? dot : dotOf(log.logs[operation.recordLog]!, operation.recordSeq);
     this.backlog?.note(log, sequence, recordDot);
-    // Dense up to what is folded; what was written to before it came waits beside it and moves in.
+    // `records` has a slot for every folded operation. State that arrived for this one ahead of time moves there from `early`.
     folded.records.push(folded.early.get(sequence) ?? null);
     folded.early.delete(sequence);
     const record = this.#opened(recordDot);
@@ -278,7 +287,7 @@ export class Fold {
       target.erasing.add(sequence);
       this.#kill(record, dotOf(target.index, sequence), ALL);
       if (sequence >= this.#of(target.index).folded || target.row(sequence) === -1) return;
-      // An operation of another record would lose its payload only where it came first.
+      // Strip only operations of the same record. Otherwise the result would depend on the order of arrival.
       target.read(sequence, erased);
       const of = erased.creates ? dotOf(target.index, sequence) : dotOf(target.logs[erased.recordLog]!, erased.recordSeq);
       if (of !== recordDot) return;
@@ -300,12 +309,14 @@ export class Fold {
       else live[i + 1] = left;
       return;
     }
-    // Not live: it was superseded before, or belongs to another record, or is still to come.
+    // The target is not live. If it has not been folded yet, remember the mask. Otherwise it is already superseded or belongs to
+    // another record.
     if (dot % DOT_LOG < this.#of(Math.floor(dot / DOT_LOG)).folded) return;
     record.early ??= new Map();
     record.early.set(dot, ((record.early.get(dot) ?? 0) | mask) >>> 0);
   }
 
+  /** Adds a record to the sketch, and stores it as a plain mask if only its creation is live. */
   #show(dot: LocalDot, record: LiveRecord): void {
     const { live, early, bare } = record;
     if (live.length === 0) return;
@@ -315,7 +326,10 @@ export class Fold {
     this.sketch.add(record.low, record.high);
   }
 
-  /** Of the live operations and their masks, in any order; a chain value says which operation it is and what it holds. */
+  /**
+   * Computes an order-independent digest of the live operations and their masks. An operation's hash chain value identifies both
+   * it and its content.
+   */
   #digest(record: LiveRecord): void {
     const { logs, salt } = this.#rules;
     const { live } = record;
@@ -339,7 +353,10 @@ function alike(a: LiveRecord | null, b: LiveRecord | null): boolean {
   return before === after && (before === 0 || (a!.low === b!.low && a!.high === b!.high));
 }
 
-/** An array that is pushed to takes room for sixteen more, and there are as many of these as records. */
+/**
+ * Adds a live operation. Short arrays are created at their exact size, because `push` reserves about sixteen more slots, and
+ * every record has such an array.
+ */
 function lived(record: LiveRecord, dot: LocalDot, mask: number): void {
   const { live } = record;
   if (live.length === 0) record.live = [dot, mask];
@@ -347,7 +364,7 @@ function lived(record: LiveRecord, dot: LocalDot, mask: number): void {
   else live.push(dot, mask);
 }
 
-/** The finalizer of MurmurHash3 over two words. */
+/** Mixes two 32-bit integers with the MurmurHash3 finalizer. */
 export function mixed(a: number, b: number): number {
   let h = Math.imul(a ^ (a >>> 16), 0x85ebca6b) ^ b;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);

@@ -1,10 +1,14 @@
 /**
- * Repairs the fork that two copies of one replica caused by writing in the same epoch. The forked log stays frozen. Each holder of the
- * author's key signs its own branch again as a new log, whose epoch follows from the branch. So every replica can tell whether a branch
- * was repaired, and two holders of one branch write the same log. Memories that began in the branch get new ids.
+ * Repairs a forked log: one in which two copies of a replica, with the same key, wrote different operations in the same epoch.
+ * The forked log stays frozen, which means that its operations from the fork on are ignored.
  *
- * A fork is not repaired if another log refers to an operation behind it, because nothing says which branch is meant, and a repair could
- * bring back a deleted memory. Nor is it in an encrypted scope, whose payloads are bound to their place.
+ * Each holder of the author's key signs its own branch again as a new log, whose epoch is derived from the branch's hash. Every
+ * replica can therefore tell whether a branch was repaired, and two holders of the same branch write the same log. Memories that
+ * were created in the branch get new ids.
+ *
+ * A fork is not repaired if another log refers to a frozen operation, because the reference does not say which branch it means,
+ * and a repair could restore a deleted memory. Nor is it repaired in an encrypted scope, where a payload's nonce depends on its
+ * position.
  */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
@@ -15,8 +19,8 @@ import { KINDS, type LogName, OperationReader, writeHeader } from './operation.t
 import type { Scope } from './scope.ts';
 
 /**
- * Repairs the branches that these keys signed, and drops the frozen payloads of all repaired branches, which no erasure would reach.
- * Returns how many operations were signed again.
+ * Repairs the branches that these keys signed. Also drops the frozen payloads of all repaired branches, which no erasure would
+ * reach. Returns how many operations were signed again.
  */
 export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
   let operations = 0;
@@ -36,7 +40,7 @@ export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
   return operations;
 }
 
-/** Whether all known branches of a forked log count again. */
+/** Whether all known branches of a forked log have been repaired. */
 export function isRepaired(scope: Scope, log: Log): boolean {
   if (!isRepairable(scope, log)) return false;
   const at = log.frozenAt!;
@@ -44,16 +48,20 @@ export function isRepaired(scope: Scope, log: Log): boolean {
   return branches.every((each) => (scope.log(repairedName(log, each))?.length ?? 0) > 0) && !isReferredTo(scope, log);
 }
 
-/** A log that was compacted beyond the fork is frozen later, and its branch counts already. */
+/**
+ * A log that was compacted beyond the fork is frozen at a later point. Its branch has already been applied, so it is not
+ * repaired.
+ */
 function isRepairable(scope: Scope, log: Log): boolean {
   return scope.keys === null && claimedFork(scope.forks.get(log)!).at === log.frozenAt;
 }
 
-/** These epochs lie below those of ordinary writers. */
+/** Names the log that replaces a branch. Its epoch is below 2^30, and so below those of ordinary writers. */
 function repairedName({ name }: Log, branch: number): LogName {
   return { author: name.author, epoch: branch >>> 2 };
 }
 
+/** Whether an operation of another log refers to a frozen operation of the forked one. */
 function isReferredTo(scope: Scope, forked: Log): boolean {
   const operation = new OperationReader();
   for (const log of scope.logs) {
@@ -71,12 +79,12 @@ function isReferredTo(scope: Scope, forked: Log): boolean {
   return false;
 }
 
-/** The frozen operations as a log of their own, with the same stamps and payloads. */
+/** Re-encodes and signs the frozen operations as a new log, with the same timestamps and payloads. */
 function signedAgain(scope: Scope, log: Log, name: LogName, keys: KeyPair): Segment {
   const { crypto: primitives } = scope.options;
   const at = log.frozenAt!;
   const first = firstOf(name, scope.hash, primitives);
-  /** The logs that the new one names, from its number 1 on. */
+  /** The logs that the new log refers to. It numbers them from 1, because 0 is the log itself. */
   const others: Log[] = [];
   const place = (number: number, sequence: number): readonly [number, number] => {
     const target = scope.logs[log.logs[number]!]!;

@@ -1,7 +1,10 @@
 /**
- * Equivocation: an author who signed two different operations under one dot. The proof is self-contained and goes from replica to
- * replica: the chain before the fork, and two branches of headers and payload hashes, each up to a head that the author signed.
- * Nobody needs to trust who brings it. Payloads are not in it: what was to be kept secret or was erased stays so.
+ * Creates and verifies proofs of a fork (equivocation): an author signed two different operations at the same position of its
+ * log.
+ *
+ * A proof is self-contained, so replicas can forward it and need not trust its sender. It has the hash chain value before the
+ * fork, and two branches of headers and payload hashes, each ending in a head that the author signed. It contains no payloads, so
+ * it reveals no encrypted or erased data.
  */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
@@ -9,11 +12,11 @@ import { ByteReader, ByteWriter } from './lanes.ts';
 import { firstOf, headStatement, type Log, type Segment, segmentOffsets, SIGNATURE_BYTES, step } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 
-export const FORK_BYTES_MAX = 4_194_304; // of one proof: a branch between two signatures is far shorter
+export const FORK_BYTES_MAX = 4_194_304; // per proof; a branch between two signatures is far shorter
 
 export interface Fork {
   readonly name: LogName;
-  /** The first sequence of which there are two versions. */
+  /** The first sequence number that has two versions. */
   readonly at: number;
 }
 
@@ -25,7 +28,7 @@ interface Branch {
   readonly signature: Uint8Array;
 }
 
-/** The proof that a segment and the log contradict each other from `at` on, or null where the segment is not the author's. */
+/** Builds a proof that a segment and the log differ from `at` on. Returns null if the log's author did not sign the segment. */
 export function proveFork(log: Log, theirs: Segment, at: number, primitives: Crypto): Uint8Array | null {
   const ours = log.segment(at, 0);
   const before = log.chainBefore(at);
@@ -42,13 +45,13 @@ export function proveFork(log: Log, theirs: Segment, at: number, primitives: Cry
   return to.taken();
 }
 
-/** What a proof says, before anything of it is checked: two signatures are worth that only once. */
+/** Reads what a proof claims without verifying it, so that the caller can skip the signature checks for a known fork. */
 export function claimedFork(proof: Uint8Array): Fork {
   const from = new ByteReader(proof);
   return { name: { author: from.raw(AUTHOR_BYTES).slice(), epoch: from.whole() }, at: from.whole() };
 }
 
-/** What a proof proves in this scope; null where it proves nothing. Never throws. */
+/** Verifies a proof for the scope with this hash. Returns null if it is invalid. Never throws. */
 export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Crypto): Fork | null {
   if (proof.length > FORK_BYTES_MAX) return null;
   const from = new ByteReader(proof);
@@ -66,7 +69,9 @@ export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Cryp
   return holds(first, name, before, at, a, primitives) && holds(first, name, before, at, b, primitives) ? { name, at } : null;
 }
 
-/** For each branch of a checked proof, the first four bytes of the chain after its first operation, as `Log.lowAt` has them. */
+/**
+ * Identifies each branch of a verified proof by the first four bytes of the chain after its first operation, as `Log.lowAt` does.
+ */
 export function branchesOf(proof: Uint8Array, primitives: Crypto): readonly number[] {
   const from = new ByteReader(proof, AUTHOR_BYTES);
   from.whole(); // epoch
@@ -88,7 +93,10 @@ function holds(first: Uint8Array, name: LogName, before: Uint8Array, at: number,
   return primitives.verify(name.author, head, branch.signature);
 }
 
-/** Headers and hashes of a segment from `at` on; `stamp` is the one before the segment. */
+/**
+ * Extracts a segment's headers and payload hashes from `at` on, or returns null if it is malformed. `stamp` is the timestamp
+ * before the segment.
+ */
 function branchOf(
   segment: Segment,
   stamp: { readonly ms: number; readonly count: number },

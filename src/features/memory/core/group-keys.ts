@@ -1,33 +1,38 @@
 /**
- * Sealed scopes: payloads that only members of a federation can open. The fold, the sketches and the chains need headers and hashes
- * alone, so a host without a key takes, stores, compares and forwards everything like any other, and reads nothing.
+ * Encryption of a federation's memory scope, so that only its members can read the payloads of operations. Merging, syncing and
+ * signature checks need only headers and hashes, so a host without a key can still store and forward everything.
  *
- *   payload   number of the key · XSalsa20-Poly1305 of the values
- *   nonce     12 bytes of the log · sequence 4 · ms 6 · count 2          known from the place: none of it travels
+ *   payload   key number · the values, encrypted with XSalsa20-Poly1305
+ *   nonce     log id (12 bytes) · sequence (4) · ms (6) · count (2), derived from the operation's position and never sent
  *
- * Whoever leaves makes the next key necessary; its founder boxes it (X25519) for each host that stays, in the control scope.
+ * The key is rotated when a member leaves. The founder encrypts ("boxes") the new key for each remaining host with X25519, and
+ * publishes the boxes in the federation's control scope.
  */
 import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 
-export const SEALED_BYTES = 24; // a payload grows by less: a tag of 16, and a number
+export const SEALED_BYTES = 24; // an upper bound on the overhead per payload: a 16-byte tag and the key number
 const TAG_BYTES = 16;
 const NOTHING = new Uint8Array(0);
 
+/** An operation's position and timestamp, from which its nonce is derived. */
 interface Place {
-  /** 32 bytes: scope, author and epoch. */
+  /** The log's initial chain value: a 32-byte hash of scope, author and epoch. */
   readonly first: Uint8Array;
   readonly sequence: number;
   readonly ms: number;
   readonly count: number;
 }
 
-/** The keys of one sealed scope that this host was given, by their numbers. */
+/** The group keys that this host has for one encrypted scope, by key number. */
 export class GroupKeys {
-  /** The newest that anybody was given. Who has an older one only writes nothing: he may be the one who is not to read it. */
+  /**
+   * The number of the newest key issued to any host. A host without that key must not write, because a revoked member may have
+   * the older ones.
+   */
   latest = 0;
-  /** Numbers that payloads here were sealed with. */
+  /** The numbers of the keys that encrypted the payloads in this replica. */
   readonly used: Set<number> = new Set();
   readonly #crypto: Crypto;
   readonly #keys: Map<number, Uint8Array> = new Map();
@@ -40,7 +45,7 @@ export class GroupKeys {
     return this.#keys.has(this.latest);
   }
 
-  /** Whether something that is here already can be read from now on. */
+  /** Adds a key. Returns true if it makes stored payloads readable. */
   learn(number: number, key: Uint8Array): boolean {
     const known = this.#keys.has(number);
     this.#keys.set(number, key);
@@ -57,7 +62,7 @@ export class GroupKeys {
     });
   }
 
-  /** Null where it is for others, or not what the author of this place sealed. */
+  /** Decrypts a payload. Returns null if this host lacks the key or authentication fails. */
   unseal(place: Place, payload: Uint8Array): Uint8Array | null {
     const from = new ByteReader(payload);
     const key = this.#keys.get(from.whole());
@@ -70,7 +75,10 @@ const ROOM_BYTES = 65_536;
 let room = new Uint8Array(0);
 let taken = 0;
 
-/** What is opened is read and not kept: a buffer for each would take as long as opening it. */
+/**
+ * Returns output space from a shared slab, or undefined for a large payload. Plaintext is short-lived, and allocating a buffer
+ * for each would take as long as decrypting.
+ */
 function roomFor(bytes: number): Uint8Array | undefined {
   if (bytes < 0 || bytes > ROOM_BYTES / 8) return undefined;
   if (taken + bytes > room.length) [room, taken] = [new Uint8Array(ROOM_BYTES), 0];
@@ -78,7 +86,7 @@ function roomFor(bytes: number): Uint8Array | undefined {
   return room.subarray(taken - bytes, taken);
 }
 
-const nonce = new Uint8Array(24); // of the box that is made or opened at the moment
+const nonce = new Uint8Array(24); // reused for every encryption and decryption
 const nonceView = new DataView(nonce.buffer);
 
 function nonceOf({ first, sequence, ms, count }: Place): Uint8Array {
@@ -90,15 +98,15 @@ function nonceOf({ first, sequence, ms, count }: Place): Uint8Array {
   return nonce;
 }
 
-/** A group key for one host, as the control scope has it. */
+/** A group key encrypted for one host, as stored in the control scope. */
 export interface BoxedKey {
   readonly number: number;
-  /** Of who boxed it: 64 hexadecimal digits. */
+  /** The sender's X25519 public key, as 64 hexadecimal digits. */
   readonly from: string;
   readonly box: string;
 }
 
-/** Null where the text is no boxed key: a founder may write anything. */
+/** Parses a boxed key, or returns null if it is malformed. The text comes from the founder's host and is not trusted. */
 export function readBoxed(text: string): BoxedKey | null {
   try {
     const { number, from, box } = JSON.parse(text) as Partial<BoxedKey>;
@@ -109,13 +117,13 @@ export function readBoxed(text: string): BoxedKey | null {
   }
 }
 
-/** Boxes group keys for other hosts and opens those that are for this one. */
+/** Encrypts group keys for other hosts, and decrypts those addressed to this one. */
 export class KeyBoxes {
   readonly #crypto: Crypto;
   readonly #secret: Uint8Array;
   readonly #own: KeyPair;
   readonly #shared: Map<string, Uint8Array | null> = new Map();
-  /** The key that was boxed last: a new one goes to hundreds of hosts at once. */
+  /** Caches the last derived group key, because a new one is sent to hundreds of hosts at once. */
   #last: { readonly name: string; readonly key: Uint8Array } | null = null;
 
   constructor(primitives: Crypto, { secretKey }: KeyPair) {
@@ -124,12 +132,15 @@ export class KeyBoxes {
     this.#own = primitives.agreementKeyPair(primitives.derive(secretKey, NOTHING, utf8('skein memory box 1'), 32));
   }
 
-  /** Where others box for this host. */
+  /** The public key with which others encrypt group keys for this host. */
   get publicKey(): string {
     return hex(this.#own.publicKey);
   }
 
-  /** The founder works it out again whenever somebody joins: nothing secret is stored. Null where `to` is no key. */
+  /**
+   * Encrypts a group key for the public key `to`, or returns null if `to` is invalid. The group key is derived from the founder's
+   * secret key on demand, so it is never stored.
+   */
   box(federation: string, number: number, to: string): BoxedKey | null {
     const shared = this.#sharedWith(to);
     if (shared === null) return null;
@@ -148,7 +159,7 @@ export class KeyBoxes {
     return this.#crypto.unseal(shared, this.#nonce(federation, number, this.publicKey), bytes);
   }
 
-  /** One box for each of them: always the same text. */
+  /** A deterministic nonce is safe here, because the same federation, key number and recipient always have the same plaintext. */
   #nonce(federation: string, number: number, to: string): Uint8Array {
     return this.#crypto.hash(utf8(canonicalJson(['skein memory key nonce 1', federation, number, to]))).slice(0, 24);
   }
