@@ -1,4 +1,4 @@
-/** The sync state of each peer, and the health and totals that are derived from it. */
+/** The replication state of each peer of a memory, and the health status and totals that are derived from it. */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { SyncResult } from './session.ts';
 
@@ -11,27 +11,27 @@ export interface PeerState {
   readonly scope: string;
   readonly outcome: SyncResult['outcome'];
   readonly detail: string;
-  /** When the two were last known to be equal; 0: never. */
+  /** When the two replicas were last known to be equal, or 0 if never. */
   readonly equalAt: Millis;
   /** When this host first learned that the peer holds the scope. */
   readonly since: Millis;
   readonly syncs: number;
   readonly failures: number;
-  /** Operations, since this host first met the peer. */
+  /** Operations transferred since this host first met the peer. */
   readonly received: number;
   readonly sent: number;
-  /** Bytes of sync messages. Traffic counts for the scope whose sync ends next. */
+  /** Bytes of sync messages. A peer's traffic is attributed to the scope whose sync ends next. */
   readonly receivedBytes?: number;
   readonly sentBytes?: number;
   /** The total duration of the syncs, in milliseconds. */
   readonly took?: Millis;
-  /** The peer is reached only by an explicit sync over a stream, so the time between syncs is no fault. */
+  /** Whether the peer is reached only by an explicit sync over a stream. A long time between syncs is then normal. */
   readonly onDemand?: boolean;
 }
 
 /** Whether the replicas of a memory are in sync. */
 export interface SyncHealth {
-  /** `degraded`: some replicas are behind. `unhealthy`: all are. */
+  /** `degraded` means that some replicas are behind, and `unhealthy` that all are. */
   readonly status: 'healthy' | 'degraded' | 'unhealthy';
   /** Empty if the status is `healthy`. */
   readonly reason: string;
@@ -41,7 +41,7 @@ export interface SyncHealth {
 export interface SyncMetrics {
   /** Comparisons of one scope with one peer. */
   readonly syncs: number;
-  /** Those that did not end with equal replicas. */
+  /** Syncs that did not end with equal replicas. */
   readonly failures: number;
   /** The total duration of the syncs. */
   readonly durationMs: number;
@@ -57,7 +57,7 @@ export interface SyncMetrics {
   readonly replicationLagMs: number;
 }
 
-/** `interval` is how often connected hosts compare their scopes. */
+/** Derives the health status from the peers' states. `interval` is how often connected hosts compare their scopes. */
 export function syncHealth(peers: readonly PeerState[], now: Millis, interval: Millis): SyncHealth {
   const behind = peers.filter(
     (state) =>

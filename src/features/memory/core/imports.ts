@@ -1,4 +1,7 @@
-/** Stores imported entries. The importer is their author; the author that the file names is kept as a note. */
+/**
+ * The part of the memory actor that stores imported entries. The importing agent becomes their author. The author named in the
+ * file is kept in the `imported` field.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { answerOf, type Engrams } from './engrams.ts';
 import { type Handling, type Heard, no, on, type Part } from './part.ts';
@@ -38,7 +41,10 @@ export class Imports implements Part {
     return answer;
   }
 
-  /** References are added last, because an entry can refer to a later one, whose id is not known until it is stored. */
+  /**
+   * Adds an imported entry's references. This is a second pass, because an entry can refer to a later one, whose id is not known
+   * until it is stored.
+   */
   #link(id: string, { key, links = [], sources = [], origin }: memory.ImportRequest, heard: Heard): memory.MemoryAnswer {
     const { speaker, now, out } = heard;
     const known = this.#engrams.readable(id, speaker);

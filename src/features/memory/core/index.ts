@@ -1,4 +1,7 @@
-/** The room `memory`: what agents know, written by many, signed, and the same everywhere. */
+/**
+ * The entry point of the memory feature's deterministic core: the `memory` actor, which keeps agents' memories in signed logs
+ * that converge on every replica.
+ */
 export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryRoom } from './room.ts';
 export {
   ALONE,

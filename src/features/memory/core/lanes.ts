@@ -1,6 +1,7 @@
 /**
- * Where operations are written to and read from. Whole numbers have one form only: seven bits a byte, low end first, no
- * superfluous last byte. A reader stops at the first problem and stays there; neither throws, whatever the bytes.
+ * A byte writer and reader for the memory's binary formats. Unsigned integers are canonical LEB128 varints: seven bits per byte,
+ * least significant first, without a redundant last byte. The reader never throws. At the first error it sets `bad`, moves to the
+ * end, and returns zeros from then on.
  */
 export class ByteWriter {
   bytes: Uint8Array = new Uint8Array(256);
@@ -18,7 +19,7 @@ export class ByteWriter {
     this.bytes[this.at++] = value;
   }
 
-  /** 0..2^53 - 1. */
+  /** Writes a varint from 0 to 2^53 - 1. */
   whole(value: number): void {
     this.reserve(8);
     let rest = value;
@@ -33,7 +34,7 @@ export class ByteWriter {
     this.at += bytes.length;
   }
 
-  /** Bytes of its own. */
+  /** Returns a copy of the bytes written. */
   taken(): Uint8Array {
     return this.bytes.slice(0, this.at);
   }
@@ -42,7 +43,9 @@ export class ByteWriter {
 const KEPT_BYTES_MAX = 1_048_576;
 const writers: ByteWriter[] = [];
 
-/** Lends an empty writer. While the engine marks what is alive, a new buffer waits for some of that: these are kept. */
+/**
+ * Lends an empty writer from a pool. Pooling avoids allocating buffers, which can stall while the garbage collector is marking.
+ */
 export function withWriter<T>(write: (to: ByteWriter) => T): T {
   const to = writers.pop() ?? new ByteWriter();
   to.at = 0;
@@ -63,6 +66,7 @@ export class ByteReader {
     this.end = end;
   }
 
+  /** Marks the input as malformed and skips the rest of it. */
   refuse(): 0 {
     this.bad = true;
     this.at = this.end;
@@ -73,6 +77,7 @@ export class ByteReader {
     return this.at < this.end ? this.bytes[this.at++]! : this.refuse();
   }
 
+  /** Reads a varint of at most eight bytes (the largest scale is 2^49). */
   whole(): number {
     const first = this.byte();
     if (first < 128) return first;
@@ -85,7 +90,7 @@ export class ByteReader {
     return this.refuse();
   }
 
-  /** A view of the bytes that were read. */
+  /** Reads `count` bytes, as a view of the input. */
   raw(count: number): Uint8Array {
     if (count > this.end - this.at) {
       this.refuse();

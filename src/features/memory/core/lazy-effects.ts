@@ -1,4 +1,7 @@
-/** The effects of loading a scope. That can happen inside any call, even a query, so they wait here for the actor's next effects. */
+/**
+ * Buffers the effects of loading a memory scope on demand. Loading can happen inside any call, even a query, which has no way to
+ * emit effects. The actor drains the buffer in its next turn.
+ */
 import type { Effects } from '../../../core/ports/index.ts';
 
 export class DeferredEffects {

@@ -1,4 +1,7 @@
-/** Requests to load scopes that no operation has needed yet: for compaction, and to derive a damaged record again. */
+/**
+ * Handles requests to load memory scopes that are still only on disk, in order to compact them or to derive a damaged entry
+ * again.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
@@ -9,7 +12,7 @@ export interface LoadRequest {
   readonly damaged?: string;
 }
 
-/** Only a host's own process sends it. */
+/** An internal request that only the host's own process sends. */
 export const LoadIntent: Contract<LoadRequest> = defineContract(
   'memory.intent.load.v1',
   Type.Object({ damaged: Type.Optional(Type.String({ maxLength: 1024 })) }, { additionalProperties: false }),

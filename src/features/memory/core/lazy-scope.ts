@@ -1,6 +1,7 @@
 /**
- * A scope whose logs are in the store and not in RAM. Independent memories are appended to it through a tail: an otherwise empty
- * replica that writes one new log, and is dropped when that log is full.
+ * A memory scope whose operation logs are in the store and not in RAM. A memory that does not depend on others can be added
+ * without loading them, through a "tail": an otherwise empty replica that writes one new log, and is dropped when that log is
+ * full.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type KeyedValue, type RecordSource } from '../../../core/ports/index.ts';
@@ -11,13 +12,13 @@ import type { EngramScope, Refreshed } from './engram-scope.ts';
 
 export class LazyScope {
   summary: ScopeSummary;
-  /** What readers had not been shown when the host stopped. */
+  /** The stored recovery mark, which says which entries had not been derived when the host stopped. */
   readonly mark: Json | undefined;
   readonly #stored: RecordSource;
   #tail: { readonly scope: EngramScope; readonly before: ScopeSummary } | null = null;
-  /** The logs that tails have written or found taken. */
+  /** Ids of the logs that tails have written or found already in use. */
   readonly #tags: Set<string> = new Set();
-  /** Log records that the store may not show yet, each with the `operations` of the summary that is committed with it. */
+  /** Log records that may not be committed yet, each with the operation count of the summary in the same transaction. */
   readonly #written: Map<string, { readonly value: string | null; readonly operations: number }> = new Map();
 
   constructor(summary: ScopeSummary, stored: RecordSource, mark?: Json) {
@@ -26,7 +27,10 @@ export class LazyScope {
     this.mark = mark;
   }
 
-  /** `make` returns an empty replica of the scope, and is given the number of logs that earlier tails wrote. */
+  /**
+   * Returns the tail, creating it if needed. `make` returns an empty replica of the scope, and is given the number of logs that
+   * earlier tails used.
+   */
   tail(make: (logs: number) => EngramScope): EngramScope {
     if (this.#tail !== null) return this.#tail.scope;
     const scope = make(this.#tags.size);
@@ -54,13 +58,13 @@ export class LazyScope {
     return { ...refreshed, scope };
   }
 
-  /** Call it after `flush`. The next memory starts a new log. */
+  /** Drops the tail, so that the next memory starts a new log. Call `flush` first. */
   dropTail(): void {
     this.#tail = null;
     this.#forgetCommitted();
   }
 
-  /** The log records whose keys start with `prefix`, sorted, as they will be once everything written is committed. */
+  /** Returns the sorted log records whose keys start with `prefix`, including uncommitted writes. */
   logs(prefix: string): readonly KeyedValue[] {
     const records = [...eachRecord(this.#stored, 'log', prefix)].filter(({ key }) => !this.#written.has(key));
     for (const [key, { value }] of this.#written) if (value !== null) records.push({ key, value });

@@ -1,6 +1,9 @@
-/** How operations are numbered within a scope, and how the live part of a record is represented. */
+/**
+ * How operations are numbered within a memory scope, and how a record's live items are represented. An item is one field change
+ * of an operation, and is live until another operation supersedes it.
+ */
 
-/** An operation's id as one number: the scope's index of the log, times 2^32, plus the sequence number. */
+/** An operation's id on this replica, as one number: the log's index in the scope, times 2^32, plus the sequence number. */
 export type LocalDot = number;
 
 export const DOT_LOG = 4_294_967_296;
@@ -14,10 +17,11 @@ const NOTHING: number[] = []; // shared by all empty records, so never mutated
 /** A record's live items, as two numbers per operation: its dot and the bit mask of its live items. */
 export class LiveRecord {
   live: number[] = NOTHING;
-  /** Items that were superseded before they arrived: masks by dot. */
+  /** Items that were superseded before their operation arrived, as masks by dot. */
   early: Map<LocalDot, number> | null = null;
-  /** Operations that only supersede others. Nothing refers to them. */
+  /** Operations without live items that supersede others. They are listed so that an erasure can find what they superseded. */
   bare: LocalDot[] | null = null;
+  /** `low` and `high` are the record's 64-bit digest, which replicas use to compare their states. */
   low = 0;
   high = 0;
 }
@@ -25,10 +29,13 @@ export class LiveRecord {
 /** A record that was never changed is stored as just the mask of its items, which spares the garbage collector an object. */
 export type KeptRecord = LiveRecord | number;
 
-/** How many operations of a log have been folded, and the resulting records. */
+/** How many operations of a log have been folded (applied), and the resulting records. */
 export interface FoldedLog {
   folded: number;
-  /** Records by the sequence number that created them, from the log's base on. `early` has those outside that range. */
+  /**
+   * Records by the sequence number that created them, starting at the log's compaction point. `early` has those outside that
+   * range.
+   */
   records: (KeptRecord | null)[];
   early: Map<number, KeptRecord>;
 }

@@ -1,10 +1,15 @@
 /**
- * The log of one author in one epoch of one scope: operations one after the other, each hashed onto the one before it, the last
- * one signed. A signature therefore covers all before it, and a batch costs one. Nothing unverified is in it.
+ * The append-only operation log of one author (a signing key) in one epoch of one memory scope. Each operation is hashed onto the
+ * previous one and the head is signed, so one signature covers a whole batch and everything before it. A log contains only
+ * verified or locally written operations.
  *
  *   chain(0) = H("skein memory log 1" scope author epoch)      chain(i+1) = H(chain(i) header(i) H(payload(i)))
  *
- * An epoch begins whenever an author opens the scope: numbers given twice after a restore from a backup would be equivocation.
+ * The chain covers only a payload's hash, so an erased payload can be "stripped": replaced by that hash. Operations are kept in
+ * parallel typed arrays, indexed by row. Rows equal sequence numbers until the log is compacted.
+ *
+ * An author starts a new epoch whenever it opens the scope. Otherwise, a restore from a backup could reuse sequence numbers and
+ * fork the log.
  */
 import { assert, concat, equalBytes, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
@@ -14,51 +19,54 @@ import { ByteReader, type ByteWriter } from './lanes.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 
 export const SIGNATURE_BYTES = 64;
-const MARK_BYTES = 16_384; // a segment can end at a signature that old: what is kept of them, and the least that a cut sends
-const REFERENCES_MAX = 65_536; // logs that one log names
+const MARK_BYTES = 16_384; // the approximate spacing of retained signatures, and so the smallest unit in which a log is sent
+const REFERENCES_MAX = 65_536; // other logs that one log may refer to
 
-/** A signature that a segment may end at; `length` operations are before it, and hash to `chain`. */
+/** A signed head, at which a segment may end. It covers the first `length` operations, which hash to `chain`. */
 export interface Mark {
   readonly length: number;
   readonly chain: Uint8Array;
   readonly signature: Uint8Array;
 }
 
-/** A part of a log as it travels. `bytes` holds headers and payloads, and 32 bytes of hash for payloads that are stripped. */
+/**
+ * A signed range of a log, as sent and stored. `bytes` has the headers and payloads, with a 32-byte hash for each stripped
+ * payload.
+ */
 export interface Segment {
   readonly name: LogName;
   readonly from: number;
   readonly count: number;
-  /** Sequences without payload, ascending. */
+  /** The sequence numbers whose payloads are stripped, in ascending order. */
   readonly stripped: readonly number[];
   readonly bytes: Uint8Array;
   readonly signature: Uint8Array;
 }
 
-/** What stays of operations that are cut. */
+/** The operations that a compaction keeps: their sequence numbers, and the masks of their live items. */
 export interface Rows {
   readonly kept: Uint32Array;
   readonly masks: Uint32Array;
-  /** Sequences whose payload goes all the same. */
+  /** Kept operations whose payloads are dropped, because they have no live items. */
   readonly bare: ReadonlySet<number>;
-  /** Logs that they named for the first time. */
+  /** How many other logs the compacted operations referred to for the first time. */
   readonly names: number;
 }
 
 export interface Appended {
-  /** Logs that were named for the first time, in order. */
+  /** The logs that the new operations refer to for the first time, in order. */
   readonly names: readonly LogName[];
-  /** Sequences of the operations that erase. */
+  /** The sequence numbers of the new erase operations. */
   readonly erases: readonly number[];
 }
 
 export type LogRefusal = 'bytes' | 'signature' | 'full' | 'gap' | 'frozen' | 'quota';
 
-/** What is held of an author in a scope. */
+/** How much of its quota an author uses in a scope. */
 export interface Usage {
   operations: number;
   bytes: number;
-  /** Logs that nobody had heard of when he named them. */
+  /** How many logs the author referred to that were unknown at the time. Each one is charged to its quota. */
   invented: number;
 }
 
@@ -70,62 +78,64 @@ export function use(usage: Usage, operations: number, bytes: number): void {
 export class Log implements FoldedLog {
   readonly name: LogName;
   readonly index: number;
-  /** Eight bytes of the first chain value: who it is, between replicas. */
+  /** `low` and `high` are the first eight bytes of `first`, the initial chain value. They identify the log between replicas. */
   readonly low: number;
   readonly high: number;
   readonly first: Uint8Array;
-  /** The same eight bytes as the ids of its records begin. */
+  /** The same eight bytes in hexadecimal: the prefix of the ids of the log's records. */
   readonly tag: string;
   length = 0;
-  /** Operations before this one were cut; what of them was live then is in rows of its own: `kept`, with the items that were. */
+  /** The compaction point. Of the earlier operations only those in `kept` remain, with their live items in `keptMasks`. */
   base = 0;
   kept: Uint32Array = new Uint32Array(0);
   keptMasks: Uint32Array = new Uint32Array(0);
-  /** How many other logs they named: those that are named later are named again to who begins here. */
+  /** How many other logs the compacted operations referred to. Later operations introduce any further ones themselves. */
   keptNames = 0;
-  /** All members have so many, and the same: a fork that is found later parts from there. */
+  /** All replicas agree on this many operations. A fork found later freezes the log no earlier than here. */
   settled = 0;
-  /** How many of them count in the state. */
+  /** How many operations have been folded (applied) into the scope's state. */
   folded = 0;
-  /** The first sequence of which the author signed two versions; it and what follows never counts. */
+  /** The first sequence number for which the author signed two versions, or null. Operations from there on are ignored. */
   frozenAt: number | null = null;
-  /** So many count at most: its author was revoked. */
+  /** The maximum number of valid operations. It is finite if the author was revoked. */
   limit: number = Infinity;
-  /** After the last operation; its bytes change with each. */
+  /** The chain value after the last operation. It is updated in place. */
   chain: Uint8Array;
   bytes: Uint8Array = NOTHING;
-  /** By row: where each begins, and where the last one ends. */
+  /** By row, the offset of each operation in `bytes`, followed by the end of the last one. */
   starts: Uint32Array = new Uint32Array(9);
-  /** Stamps and the first eight bytes of the chain after each. */
+  /**
+   * By row, the hybrid timestamp (`ms`, `counts`) and the first eight bytes of the chain after the operation (`lows`, `highs`).
+   */
   ms: Float64Array = new Float64Array(8);
   counts: Uint16Array = new Uint16Array(8);
   lows: Int32Array = new Int32Array(8);
   highs: Int32Array = new Int32Array(8);
-  /** Logs of the scope by the numbers that this log gives them; 0 is itself. */
+  /** Maps this log's reference numbers to the scope's log indexes, with 0 for the log itself. `numbers` is the inverse. */
   readonly logs: number[];
   readonly numbers: Map<number, number>;
   readonly stripped: Set<number> = new Set();
-  /** Sequences that an operation with the authority to do so erases, seen or not. */
+  /** Sequence numbers that an authorized erase operation targets, whether or not they have arrived. */
   readonly erasing: Set<number> = new Set();
   readonly marks: Mark[] = [];
-  /** Records by the sequence of their creation from `base` on, as far as the log is folded; older ones and those to come. */
+  /** Records by the sequence number that created them, from `base` up to `folded`. `early` has the older and the future ones. */
   records: (KeptRecord | null)[] = [];
   early: Map<number, KeptRecord> = new Map();
-  /** What stands for it in the sketch of heads. */
+  /** This log's current element in the scope's sketch of log heads, if `headKnown`. */
   headLow = 0;
   headHigh = 0;
   headKnown = false;
-  /** Shared with the other logs of the author. */
+  /** Shared with the author's other logs in the scope. */
   usage: Usage = { operations: 0, bytes: 0, invented: 0 };
-  /** Sequences whose payload came or went since the log was last stored. */
+  /** Sequence numbers whose payloads were stripped or restored since the log was last stored. */
   readonly rewritten: Set<number> = new Set();
-  /** Of a sealed scope; null where everybody who holds it reads it. */
+  /** The group keys of an encrypted scope, or null if it is unencrypted. */
   readonly keys: GroupKeys | null;
   readonly #changed: Set<Log>;
   readonly #crypto: Crypto;
   readonly #operation = new OperationReader();
 
-  /** `changed`: where it names itself when there is more of it to store. */
+  /** The log adds itself to the set `changed` whenever it has data to store. */
   constructor(
     name: LogName,
     index: number,
@@ -149,12 +159,12 @@ export class Log implements FoldedLog {
     this.numbers = new Map([[index, 0]]);
   }
 
-  /** How many operations a signature covers: these can be sent on. */
+  /** How many operations a signature covers. Only these can be sent. */
   get signed(): number {
     return this.marks.at(-1)?.length ?? 0;
   }
 
-  /** How many may count at most. */
+  /** How many operations may be applied, given any revocation or fork. */
   get foldable(): number {
     return Math.min(this.length, this.limit, this.frozenAt ?? Infinity);
   }
@@ -163,7 +173,7 @@ export class Log implements FoldedLog {
     return this.starts[this.row(this.length)]!;
   }
 
-  /** Where the arrays have an operation; -1 where it was cut. */
+  /** Returns an operation's index in the arrays, or -1 if compaction dropped it. */
   row(sequence: number): number {
     const { base, kept } = this;
     if (sequence >= base) return sequence - base + kept.length;
@@ -182,7 +192,7 @@ export class Log implements FoldedLog {
     return { ms: this.ms[row]!, count: this.counts[row]! };
   }
 
-  /** The first eight bytes of the chain after an operation, as two numbers. */
+  /** `lowAt` and `highAt` return the first eight bytes of the chain after an operation, as two 32-bit integers. */
   lowAt(sequence: number): number {
     return this.lows[this.row(sequence)]!;
   }
@@ -206,7 +216,8 @@ export class Log implements FoldedLog {
     from.bytes = this.bytes;
     from.at = this.starts[row]!;
     from.end = this.starts[row + 1]!;
-    // The header counts from the operation before. Where that was cut the reader's stamp means nothing; `stamp` has it.
+    // A header's timestamp is relative to the previous operation. In the compacted prefix the decoded value is meaningless, so
+    // use `stamp`.
     const first = sequence === 0 || row < this.kept.length;
     const whole = into.header(
       from,
@@ -217,7 +228,10 @@ export class Log implements FoldedLog {
     assert(whole, `operation ${sequence} of a log is stored but unreadable`);
   }
 
-  /** Puts a reader at the values of the operation that `read` has just read. False where they are sealed for others, or are none. */
+  /**
+   * Positions `into` at the values of the operation that `read` has just read, decrypting them if needed. Returns false if they
+   * cannot be decrypted or are malformed.
+   */
   values(sequence: number, operation: OperationReader, into: ByteReader): boolean {
     const end = this.endOf(sequence);
     into.bytes = this.bytes;
@@ -230,14 +244,14 @@ export class Log implements FoldedLog {
     into.bytes = bytes;
     into.at = 0;
     into.end = bytes.length;
-    // The chain covers what was sealed: whether its author sealed values is seen here.
+    // Only the ciphertext was verified on arrival, so the plaintext must be validated here.
     const whole = operation.walkValues(into);
     into.at = 0;
     into.bad = false;
     return whole;
   }
 
-  /** One's own operation, header first. Not sent before it is signed. */
+  /** Appends a local operation whose payload starts at offset `payload`. It cannot be sent until it is signed. */
   write(operation: Uint8Array, payload: number, stamp: { readonly ms: number; readonly count: number }): void {
     const { length } = this;
     assert(length < SEQUENCE_MAX, 'the log is full: start a new epoch');
@@ -249,13 +263,16 @@ export class Log implements FoldedLog {
     this.length += 1;
   }
 
-  /** Signs all that was written. */
+  /** Signs all operations written so far. */
   sign(keys: KeyPair): void {
     if (this.signed === this.length) return;
     this.#mark(this.#crypto.sign(keys.secretKey, this.#statement(this.length, this.chain)));
   }
 
-  /** Takes what follows its end, whole or not at all. One signature, two hashes an operation. */
+  /**
+   * Verifies and appends a segment atomically, skipping the first `skip` operations, which the log already has. Costs one
+   * signature check, plus two hashes per operation.
+   */
   append(segment: Segment, skip = 0): { readonly refused: LogRefusal } | Appended {
     if (this.frozenAt !== null && this.length >= this.frozenAt) return { refused: 'frozen' };
     const count = segment.count - skip;
@@ -277,7 +294,7 @@ export class Log implements FoldedLog {
       if (!operation.header(from, ms, ticks, this.logs.length + names.length)) return { refused: 'bytes' };
       for (const name of operation.names) names.push(name);
       if (KINDS[operation.kind] === 'erase') erases.push(sequence);
-      // Nothing that can be read by others ever is in a sealed scope, whoever wrote it.
+      // An encrypted scope rejects plaintext payloads from any author, and an unencrypted scope rejects encrypted ones.
       if (operation.sealed !== (this.keys !== null && operation.payloadLength > 0)) return { refused: 'bytes' };
       let hash: Uint8Array;
       if (nextStripped !== -1 && segment.stripped[nextStripped] === sequence) {
@@ -306,7 +323,10 @@ export class Log implements FoldedLog {
     return { names, erases };
   }
 
-  /** What follows `from` in segments as short as signatures allow, so that who takes them can cut there too; about `bytesMax`. */
+  /**
+   * Returns about `bytesMax` bytes of operations, starting at `from`. The segments are short, so that the receiver gets the
+   * intermediate signatures and can compact at them too.
+   */
   segments(from: number, bytesMax: number): readonly Segment[] {
     const segments: Segment[] = [];
     let left = bytesMax;
@@ -320,7 +340,10 @@ export class Log implements FoldedLog {
     return segments;
   }
 
-  /** What follows `from`, up to a signature: the last one that stays within `bytesMax`, else the next one. */
+  /**
+   * Returns the segment from `from` to the last signature within `bytesMax`, or else to the next signature. Returns null if there
+   * is none.
+   */
   segment(from: number, bytesMax: number): Segment | null {
     let mark: Mark | null = null;
     for (let i = firstAfter(this.marks, from); i < this.marks.length; i++) {
@@ -331,7 +354,7 @@ export class Log implements FoldedLog {
     return mark === null ? null : this.between(from, mark.length, mark.signature);
   }
 
-  /** The operations [from, to) as they are now; the signature is that of the last of them. */
+  /** Returns the operations [from, to) with their current payloads. `signature` must be the one that ends at `to`. */
   between(from: number, to: number, signature: Uint8Array): Segment {
     return {
       name: this.name,
@@ -343,7 +366,9 @@ export class Log implements FoldedLog {
     };
   }
 
-  /** The chain before an operation: hashes again what is after the last signature before it, which only a dispute is worth. */
+  /**
+   * Recomputes the chain value before an operation from the preceding signature. This is slow, and needed only to prove a fork.
+   */
   chainBefore(sequence: number): Uint8Array {
     const mark = this.marks[firstAfter(this.marks, sequence) - 1];
     let chain = mark?.chain ?? this.first;
@@ -354,7 +379,7 @@ export class Log implements FoldedLog {
     return chain;
   }
 
-  /** As it was written, or 32 bytes of its hash where it was stripped. */
+  /** Returns an operation's payload, or its 32-byte hash if it was stripped. */
   payload(sequence: number): Uint8Array {
     this.read(sequence, this.#operation);
     return this.bytes.subarray(this.#operation.payload, this.endOf(sequence));
@@ -365,16 +390,17 @@ export class Log implements FoldedLog {
     return this.stripped.has(sequence) ? bytes.slice() : this.#crypto.hash(bytes);
   }
 
-  /** Drops payloads and keeps their hashes. O(length), however many. */
+  /** Replaces payloads with their hashes. Takes O(length) time for any number of them. */
   strip(...sequences: readonly number[]): void {
     const hashes = new Map<number, Uint8Array>();
-    const isHere = (each: number): boolean => !this.stripped.has(each) && this.row(each) !== -1; // who erases may not have cut it
+    // An erasure can target operations that this replica has already compacted away.
+    const isHere = (each: number): boolean => !this.stripped.has(each) && this.row(each) !== -1;
     for (const each of sequences) if (isHere(each)) hashes.set(each, this.payloadHash(each));
     for (const each of hashes.keys()) this.stripped.add(each);
     if (hashes.size > 0) this.#replace(hashes);
   }
 
-  /** Gives a stripped operation its payload back, where it is the right one. */
+  /** Restores a stripped operation's payload. Returns false if it is not stripped or the hash does not match. */
   fill(sequence: number, payload: Uint8Array): boolean {
     if (!this.stripped.has(sequence) || !equalBytes(this.#crypto.hash(payload), this.payloadHash(sequence))) return false;
     this.stripped.delete(sequence);
@@ -382,7 +408,7 @@ export class Log implements FoldedLog {
     return true;
   }
 
-  /** Starts an empty log behind what was cut. False where the author did not sign it so. */
+  /** Starts an empty log at a compaction point. Returns false if the author's signature on it is invalid. */
   begin(mark: Mark, stamp: { readonly ms: number; readonly count: number }): boolean {
     const statement = this.#statement(mark.length, mark.chain, stamp);
     if (!this.#crypto.verify(this.name.author, statement, mark.signature)) return false;
@@ -398,7 +424,10 @@ export class Log implements FoldedLog {
     return true;
   }
 
-  /** Drops what is before a signature, but for these sequences: ascending, the last one before it among them. */
+  /**
+   * Drops the operations before `mark`, except those in `kept`. That list must be ascending and include the last one before
+   * `mark`.
+   */
   cut(mark: Mark, { kept, masks, bare, names }: Rows): void {
     const at = mark.length;
     assert(at <= this.folded, 'a log is cut behind what is folded');
@@ -463,7 +492,7 @@ export class Log implements FoldedLog {
     this.#changed.add(this);
   }
 
-  /** Gives operations other payloads, in one pass. */
+  /** Replaces the payloads of several operations in one pass. */
   #replace(payloads: ReadonlyMap<number, Uint8Array>): void {
     this.#changed.add(this);
     const places = [...payloads].map(([sequence, payload]) => {
@@ -495,10 +524,10 @@ export class Log implements FoldedLog {
       for (let each = row + 1; each <= (next?.row ?? last); each++) this.starts[each]! += moved;
     }
     if (by < 0) this.bytes.fill(0, end + by, end);
-    tail.fill(0, 0, end - start); // some of it may be what is to be forgotten
+    tail.fill(0, 0, end - start); // the scratch buffer may contain erased text
   }
 
-  /** Where a segment stands after the operations that the log has too. */
+  /** Returns the offset in a segment after its first `count` operations. */
   #skipped(segment: Segment, count: number): number {
     return segmentOffsets(segment, this.stamp(segment.from - 1), count)!.at(-1)!;
   }
@@ -506,7 +535,7 @@ export class Log implements FoldedLog {
   #mark(signature: Uint8Array): void {
     this.#changed.add(this);
     const before = this.marks.at(-2);
-    // The last one is always kept; those before it only so far apart that a segment cut there is worth sending.
+    // The latest signature is always kept. Earlier ones are thinned out to about one per `MARK_BYTES`.
     if (before !== undefined && this.end - this.startOf(before.length) < MARK_BYTES) this.marks.pop();
     this.marks.push({ length: this.length, chain: this.chain.slice(), signature });
   }
@@ -524,7 +553,7 @@ export class Log implements FoldedLog {
     this.highs[row] = (chain[4]! << 24) | (chain[5]! << 16) | (chain[6]! << 8) | chain[7]!;
   }
 
-  /** So many bytes of it are still to come: room for all of them is made once. */
+  /** Preallocates space for this many more bytes of operations, to avoid repeated growth while loading. */
   expect(bytes: number): void {
     this.#reserve(Math.ceil((bytes * this.length) / this.end), bytes);
   }
@@ -532,7 +561,7 @@ export class Log implements FoldedLog {
   #reserve(operations: number, bytes: number): void {
     const needed = this.end + bytes;
     if (needed > this.bytes.length) {
-      const larger = new Uint8Array(Math.ceil(needed * 1.5)); // what is not written to yet costs nothing
+      const larger = new Uint8Array(Math.ceil(needed * 1.5)); // untouched pages cost no physical memory
       larger.set(this.bytes.subarray(0, this.end));
       this.bytes = larger;
     }
@@ -548,7 +577,7 @@ export class Log implements FoldedLog {
   }
 }
 
-/** The position of the first mark that is longer than `length`. */
+/** Returns the index of the first mark that covers more than `length` operations. */
 function firstAfter(marks: readonly Mark[], length: number): number {
   let [from, to] = [0, marks.length];
   while (from < to) {
@@ -564,15 +593,15 @@ function grown<T extends { set(from: T): void }>(to: T, from: T): T {
   return to;
 }
 
-const ownReader = new ByteReader(new Uint8Array(0)); // of what was checked when it was kept
+const ownReader = new ByteReader(new Uint8Array(0)); // reused to read stored operations, which are already validated
 const spare = new Uint8Array(32);
-const NOTHING = new Uint8Array(0); // of the many logs that are only named
-let tail = new Uint8Array(0); // of a log, while a payload in front of it gets another length
+const NOTHING = new Uint8Array(0); // shared by the many logs that are referred to but empty
+let tail = new Uint8Array(0); // scratch space for the bytes that move when a payload changes length
 let scratch = new Uint8Array(1024);
-/** Views of it by length: making one costs a tenth of a hash. */
+/** Cached views of `scratch`, by length. Creating one costs about a tenth of a hash. */
 let views: Uint8Array[] = [];
 
-/** The chain after an operation whose header is `bytes[start..payload]`; `into`: where it may be put. */
+/** Returns the chain value after an operation whose header is `bytes[start..payload]`. `into` is an optional output buffer. */
 export function step(
   chain: Uint8Array,
   bytes: Uint8Array,
@@ -596,7 +625,10 @@ export function step(
   return primitives.hash((views[length] ??= scratch.subarray(0, length)), into);
 }
 
-/** The offsets of the first operations of a segment, and where the last of them ends; null where it cannot be read. */
+/**
+ * Returns the offsets of a segment's first `count` operations, followed by the end of the last one. Returns null if they are
+ * malformed.
+ */
 export function segmentOffsets(
   segment: Segment,
   before: { readonly ms: number; readonly count: number },
@@ -608,7 +640,7 @@ export function segmentOffsets(
   const stripped = new Set(segment.stripped);
   let { ms, count: ticks } = before;
   for (let i = 0; i < count; i++) {
-    // Logs that were named before the segment are not known here; whether they are is checked when it is appended.
+    // References to other logs cannot be checked here. They are checked when the segment is appended.
     if (!operation.header(from, ms, ticks, Infinity)) return null;
     if (stripped.has(segment.from + i)) from.skip(32);
     else if (!operation.walk(from)) return null;
@@ -622,7 +654,7 @@ export function segmentOffsets(
 const LOG_DOMAIN = utf8('skein memory log 1');
 const HEAD_DOMAIN = utf8('skein memory head 1');
 
-/** `scope`: the hash of its terms, 32 bytes. */
+/** Returns a log's initial chain value. `scope` is the 32-byte hash of the scope's definition. */
 export function firstOf(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
   assert(name.author.length === AUTHOR_BYTES, `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`);
   assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `invalid epoch ${name.epoch}`);
@@ -631,7 +663,7 @@ export function firstOf(name: LogName, scope: Uint8Array, primitives: Crypto): U
   return primitives.hash(concat(LOG_DOMAIN, scope, name.author, epoch));
 }
 
-/** What an author signs: that its log has so many operations and this chain. */
+/** Returns the bytes that an author signs: the log's identity, length, last timestamp and chain value. */
 export function headStatement(first: Uint8Array, length: number, chain: Uint8Array, ms: number, count: number): Uint8Array {
   const numbers = new Uint8Array(14);
   const view = new DataView(numbers.buffer);
@@ -675,13 +707,13 @@ export function readSegment(from: ByteReader): Segment | null {
   }
   if (last >= start + count) return null;
   const length = from.whole();
-  if (count > length) return null; // an operation is at least a byte: no room is made for more
+  if (count > length) return null; // an operation takes at least one byte, so a false count cannot force a large allocation
   const bytes = from.raw(length);
   const signature = from.raw(SIGNATURE_BYTES);
   return from.bad ? null : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
 }
 
-/** A log as the ids of its records begin. */
+/** Returns the log's tag: the 16 hexadecimal digits with which the ids of its records begin. */
 export function tagOf(first: Uint8Array): string {
   return hex(first.subarray(0, 8));
 }

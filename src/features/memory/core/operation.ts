@@ -1,49 +1,55 @@
 /**
- * One operation as bytes: a transaction of one author on one record. Its dot (author, epoch, sequence) is implied by its place in
- * its log, its time by the operation before it; another log is named in full once and by a number from then on, so that the bytes
- * are the same whoever forwards them in whatever portions. Header and payload are apart: a payload can be erased and the chain
- * over headers and payload hashes still holds.
+ * The binary format of an operation: one author's atomic change to one record of a memory scope.
  *
- *   header   u8 kind (3 bits), creates 8, ms changed 16, count 32, sources 64, sealed 128
- *            ms since the operation before · count, where flagged                 (else the ms are the same, the count is one more)
- *            log and sequence of the creation, unless it creates · mask of the items of the creation that it supersedes
- *            number of others that it supersedes, each: log, sequence, mask · sources, each: log, sequence
- *            number of changes, each: u8 field (low 5 bits) and action · length of the payload
- *   payload  the values of the changes that have one; where it is sealed, what `group-keys` makes of them
- *   log      0 = this log; number * 2 = known; number * 2 + 1 = named here for the first time: 32 bytes author, epoch
+ * An operation's id (author, epoch, sequence) is implied by its position in its log, and its timestamp is relative to the
+ * previous operation. Another log is named in full on first use and by number afterwards, so the bytes stay the same however they
+ * are split and forwarded. The log's hash chain covers the header and only a hash of the payload, so a payload can be erased.
  *
- * An item is a change by its position in its operation; a mask is a set of items. What supersedes is listed, never inferred.
+ *   header   u8: kind (3 bits) and the flags creates 8, ms changed 16, count 32, sources 64, encrypted 128
+ *            ms since the previous operation · count, each if flagged (count defaults to 0 in a new ms, else to the previous + 1)
+ *            unless it creates the record: log and sequence of the creation · mask of the creation's items that it supersedes
+ *            number of other superseded operations, each: log, sequence, mask · if flagged, sources, each: log, sequence
+ *            number of changes, each a u8 with field (low 5 bits) and action · payload length
+ *   payload  the values of the changes that have one, encrypted by `group-keys.ts` if flagged
+ *   log      0 = this log; number * 2 = already named; number * 2 + 1 = first use, followed by author (32 bytes) and epoch
+ *
+ * An item is one change, identified by its position in the operation, and a mask is a bit set of items. An operation lists
+ * everything that it supersedes explicitly.
  */
 import { ByteReader, type ByteWriter } from './lanes.ts';
 import { skipValue, VALUE_BYTES_MAX } from './value.ts';
 
-export const AUTHOR_BYTES = 32; // an Ed25519 key: who wrote can be checked without asking anybody
-export const CHANGES_MAX = 32; // a mask is 32 bits
-export const SUPERSEDES_MAX = 4096; // a delete lists all it saw; far above the sibling cap
+export const AUTHOR_BYTES = 32; // an Ed25519 public key, so authorship can be verified without a lookup
+export const CHANGES_MAX = 32; // a mask has 32 bits
+export const SUPERSEDES_MAX = 4096; // a delete lists every live write of its record; far above `SIBLINGS_MAX`
 export const SOURCES_MAX = 256;
 export const SEQUENCE_MAX = 0xffff_ffff;
 export const EPOCH_MAX = 0xffff_ffff;
 export const PAYLOAD_BYTES_MAX: number = VALUE_BYTES_MAX;
-export const FIELDS_MAX = 30; // 30 and 31 are the record's own
+export const FIELDS_MAX = 30; // 30 and 31 are reserved for the deleted and archived flags
 export const FIELD_DELETED = 30;
 export const FIELD_ARCHIVED = 31;
 
-/** The position is the number in the header, append only. */
+/** Operation kinds. The header stores the index, so this list is append only. */
 export const KINDS = ['set', 'delete', 'archive', 'resolve', 'erase'] as const;
 export type Kind = (typeof KINDS)[number];
 export const ACTIONS = { set: 0, add: 1, remove: 2, count: 3, delete: 4 } as const;
 const ACTION_MAX = 4;
 
 const [CREATES, MS, COUNT, SOURCES, SEALED] = [8, 16, 32, 64, 128];
-const SEALED_BYTES_MIN = 18; // the number of a key, a tag, and a value
+const SEALED_BYTES_MIN = 18; // a key number, an authentication tag and one value
 
+/** Identifies a log within a scope. */
 export interface LogName {
-  /** 32 bytes. */
+  /** The author's 32-byte public key. */
   readonly author: Uint8Array;
   readonly epoch: number;
 }
 
-/** Read into again and again: nothing of it is kept. Logs are numbers of the log that the operation is in. */
+/**
+ * A reusable operation decoder: each read overwrites its fields. Logs are given by their reference numbers in the operation's own
+ * log.
+ */
 export class OperationReader {
   kind = 0;
   creates = false;
@@ -52,26 +58,28 @@ export class OperationReader {
   recordLog = 0;
   recordSeq = 0;
   creationMask = 0;
-  /** Three to each: log, sequence, mask. */
+  /** Flattened triples of log, sequence and mask. */
   readonly supersedes: number[] = [];
-  /** Two to each: log, sequence. */
+  /** Flattened pairs of log and sequence. */
   readonly sources: number[] = [];
-  /** How many, and what each of them is. An array that is emptied and filled again allocates every time. */
+  /** The number of changes. `fields` and `actions` describe them, and have a fixed size to avoid an allocation per read. */
   changes = 0;
   readonly fields: Uint8Array = new Uint8Array(CHANGES_MAX);
   readonly actions: Uint8Array = new Uint8Array(CHANGES_MAX);
-  /** Logs that are named here first, in order. */
+  /** The logs that this operation refers to for the first time, in order. */
   readonly names: LogName[] = [];
   start = 0;
   payload = 0;
   payloadLength = 0;
   sealed = false;
-  /** The key that the last sealed payload names which `walk` passed. */
+  /** The key number of the last encrypted payload that `walk` passed. */
   key = 0;
   #logs = 0;
 
-  /** Reads a header; the reader then stands at the payload. `logs`: how many the log has named, itself
-   *  included; Infinity where they were checked before. */
+  /**
+   * Reads a header and leaves the reader at the payload. Returns false if it is malformed. `ms` and `count` are the previous
+   * operation's timestamp. `logs` is how many logs have been named so far, including this one, or Infinity to skip that check.
+   */
   header(from: ByteReader, ms: number, count: number, logs: number): boolean {
     this.start = from.at;
     this.#logs = logs;
@@ -121,8 +129,10 @@ export class OperationReader {
     return !from.bad;
   }
 
-  /** Whether the payload, at which the reader stands, holds one value for each change that has one, and nothing else; of a sealed
-   *  one, whether it is there. */
+  /**
+   * Skips the payload and returns whether it has exactly the values that the changes need. An encrypted payload is checked only
+   * for its length.
+   */
   walk(from: ByteReader): boolean {
     if (this.payloadLength > from.end - from.at) return this.#no(from);
     if (this.sealed) {
@@ -138,7 +148,7 @@ export class OperationReader {
     return whole || this.#no(from);
   }
 
-  /** Whether the reader has one value for each change that has one, up to its end. */
+  /** Skips the values and returns whether the reader had exactly one for each change that needs one. */
   walkValues(from: ByteReader): boolean {
     for (let i = 0; i < this.changes; i++) if (this.actions[i] !== ACTIONS.delete) skipValue(from);
     return !from.bad && from.at === from.end;
@@ -174,18 +184,21 @@ function mask(from: ByteReader): number {
 
 export interface OperationParts {
   readonly kind: Kind;
-  /** Null where it creates its record. */
+  /** The target record and the mask of its creation's superseded items, or null if the operation creates the record. */
   readonly record: { readonly log: number; readonly seq: number; readonly mask: number } | null;
-  /** Three to each: log, sequence, mask; numbers of the log that it goes into. */
+  /** Flattened triples of log, sequence and mask, with the reference numbers of the log being written. */
   readonly supersedes: readonly number[];
-  /** Two to each. */
+  /** Flattened pairs of log and sequence. */
   readonly sources: readonly number[];
   readonly fields: readonly number[];
   readonly actions: readonly number[];
   readonly sealed?: boolean;
 }
 
-/** Writes the header; `before` is the stamp of the operation before it, `named` says whether a log was not named yet, and names it. */
+/**
+ * Writes a header. `before` is the previous operation's timestamp. `named` returns a log's full name on its first use, and null
+ * afterwards.
+ */
 export function writeHeader(
   to: ByteWriter,
   parts: OperationParts,

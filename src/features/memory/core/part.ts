@@ -1,4 +1,7 @@
-/** What the parts of the room share: one message at hand, and how a part says what it takes. */
+/**
+ * The memory actor is composed of parts, each responsible for one concern, such as recall, sync or federations. This file defines
+ * their interface, the context of the input being handled, and the activity through which they use the coordination store.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activity, Context, Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
@@ -12,15 +15,16 @@ export interface Turn {
   readonly out: Effects;
 }
 
+/** A turn that handles a message, with its sender and envelope. */
 export interface Heard extends Turn {
   readonly speaker: Speaker;
   readonly envelope: Envelope;
 }
 
-/** What a message under this contract says. */
+/** The payload type of a contract. */
 export type Data<C> = C extends { check(value: unknown): value is infer T } ? T : never;
 
-/** A contract and what answers it. */
+/** A contract and its handler. The handler returns the reply, or null to send none. */
 export interface Handling {
   readonly contract: Contract;
   readonly handle: (data: never, heard: Heard) => memory.MemoryAnswer | null;
@@ -30,23 +34,27 @@ export function on<T>(contract: Contract<T>, handle: (data: T, heard: Heard) => 
   return { contract, handle };
 }
 
-/** One subject of the room. Timers and activities of a part begin with its name and a slash. */
+/** One component of the memory actor. The keys of its timers and activities start with its name and a slash. */
 export interface Part {
   readonly name: string;
   readonly handles: readonly Handling[];
-  /** A record of this host, as it was put. Only `timer` is allowed. */
+  /** Restores one stored record. The only effect allowed here is `timer`. */
   load?(record: StoredRecord, now: Millis, out: Effects): void;
   timer?(key: string, turn: Turn): void;
   outcome?(key: string, outcome: Outcome, turn: Turn): void;
-  /** Memories that came, changed or went, whoever wrote them; also those that `load` brought: then there is no turn. */
+  /** Called when memories were added, changed or removed, locally or by a peer. For those read at startup, `turn` is null. */
   changed?(refreshed: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void;
 }
 
+/** Builds the reply to a rejected request. */
 export function no(reason: memory.MemoryRefusal, message: string): memory.MemoryAnswer & { readonly ok: false } {
   return { ok: false, reason, message };
 }
 
-/** Payload `{ key, value }`: gives a key of the register this value if it has none; null takes it away. Value: what it holds now. */
+/**
+ * The activity that sets a key of the coordination store if it is unset, or deletes it if `value` is null. It returns the key's
+ * resulting value.
+ */
 export const REGISTER_ACTIVITY = 'memory.register';
 const REGISTER_PATIENCE: Millis = 30_000;
 
@@ -59,7 +67,10 @@ export interface RegisterRequest {
   readonly replicasMin?: number;
 }
 
-/** A later one takes the place of one that is under way, also of one from before a crash. */
+/**
+ * Builds a coordination store activity. Its fencing token is the time, so it supersedes one in flight, even one from before a
+ * crash.
+ */
 export function register(payload: RegisterRequest, now: Millis): Activity {
   return { name: REGISTER_ACTIVITY, kind: 'idempotent', payload, fence: now, attempt: 1, deadline: now + REGISTER_PATIENCE };
 }

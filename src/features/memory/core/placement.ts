@@ -1,17 +1,18 @@
 /**
- * Which hosts hold a scope, and which part of a scope a memory belongs to: functions of names alone, so that every host answers
- * alike without asking. A host that comes or goes moves only what it held (rendezvous hashing: Thaler and Ravishankar, 1996).
+ * Decides which hosts hold a memory scope, and which partition a new memory goes into. Both are pure functions, so all hosts
+ * agree without coordination. Hosts are ranked by rendezvous hashing (Thaler and Ravishankar, 1996), so adding or removing one
+ * moves only the scopes that it holds.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 
-/** Hosts in the order in which they are to hold it. */
+/** Returns the hosts in order of preference for the scope `name`. */
 export function placed(name: string, hosts: readonly string[]): readonly string[] {
   const scores = new Map(hosts.map((host) => [host, sha256Hex(`${name}\n${host}`)]));
   return [...scores].toSorted(([, a], [, b]) => (a < b ? -1 : 1)).map(([host]) => host);
 }
 
-/** The scope that a new memory of `name` goes into. */
+/** Returns the name of the partition of scope `name` that a new memory goes into. */
 export function partOf(
   name: string,
   partition: memory.Partition | null,
@@ -25,7 +26,7 @@ export function partOf(
 ): string {
   if (partition === null) return name;
   switch (partition.by) {
-    case 'hash': // what speaks of one subject stays together, so that contradictions meet
+    case 'hash': // memories about one subject share a partition, so that contradictions are detected
       return `${name}|${Number.parseInt(sha256Hex(subject ?? text).slice(0, 8), 16) % partition.count}`;
     case 'type':
       return `${name}|${type}`;

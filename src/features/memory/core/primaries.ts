@@ -1,27 +1,29 @@
 /**
- * Who writes a scope that has one writer at a time: whoever the register names for a term. Its keys are given once, so that no term has
- * two writers, whoever is cut off from whom; who has a term asks for the next one before the others may.
+ * Elects the primary of each memory scope that has a single writer. Time is divided into terms, and the first host to write a
+ * term's key in the coordination store is its primary. A key is set only once, so a term never has two primaries, even during a
+ * network partition. The primary claims the next term in advance, before the other hosts may.
  *
- *   term 7  ann's host ─────────┐ asks for 8      dies
- *   term 8  ann's host ─────────┘ ── x
- *   term 9                                        the first of the others that asks
+ *   term 7   host A is primary, and claims term 8
+ *   term 8   host A is primary, and crashes before it claims term 9
+ *   term 9   the first other host to claim it is primary
  *
- * Soft: after a crash the register says it again. Hosts that share no register go by the order of `Syncs.writerOf`.
+ * Nothing here is durable: after a crash, the coordination store is asked again. Hosts without one use the order in
+ * `Syncs.writerOf`.
  */
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { type ScopeSettings, wholeOf } from './access.ts';
 import { type Handling, type Part, register, type Turn } from './part.ts';
 
-const TERM = 3; // intervals between two syncs: who writes nothing for so long is away
-const LOOKS = 3; // in a term
+const TERM = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
+const LOOKS = 3; // checks per term
 
 export class Primaries implements Part {
   readonly name = 'primary';
   readonly handles: readonly Handling[] = [];
   readonly #host: string;
   readonly #term: Millis;
-  /** By scope and term. */
+  /** The known primaries, by scope and term. */
   readonly #writers: Map<string, string> = new Map();
 
   constructor(host: string, interval: Millis) {
@@ -33,12 +35,12 @@ export class Primaries implements Part {
     if (table === 'scope' && (value as unknown as ScopeSettings).primary) this.watch(key, now, out);
   }
 
-  /** From now on there is always somebody who writes it. */
+  /** Starts taking part in the scope's elections. */
   watch(scope: string, now: Millis, out: Pick<Effects, 'timer'>): void {
     out.timer(`${this.name}/${scope}`, now);
   }
 
-  /** Null: the register has not said it yet. */
+  /** Returns the current primary, or null if the coordination store has not answered yet. */
   writerOf(scope: string, now: Millis): string | null {
     return this.#writers.get(`${wholeOf(scope)} ${this.#termAt(now)}`) ?? null;
   }
@@ -58,13 +60,13 @@ export class Primaries implements Part {
     const [, term = '', ...rest] = key.split('/');
     const scope = rest.join('/');
     const value = outcome.status === 'done' ? outcome.value : null;
-    if (typeof value !== 'string') return; // asked again with the next look
+    if (typeof value !== 'string') return; // the next check retries
     this.#writers.set(`${scope} ${term}`, value);
     this.#writers.delete(`${scope} ${Number(term) - 2}`);
     if (value !== this.#host) return;
     if (this.#writers.get(`${scope} ${Number(term) - 1}`) !== value)
       out.audit({ kind: 'decision', body: { memory: 'primary', scope, term: Number(term) } });
-    this.#register(scope, Number(term) - 2, null, now, out); // no clock is a whole term behind
+    this.#register(scope, Number(term) - 2, null, now, out); // delete an old key; no host's clock is a whole term behind
   }
 
   #termAt(now: Millis): number {

@@ -1,6 +1,7 @@
 /**
- * Questions to memory. An index outside finds; the room says beforehand what the speaker may see and looks at every answer again.
- * Soft: who asked. After a crash nobody waits for the answer any more.
+ * The part of the memory actor that handles recall and context requests. The search runs as an activity on an index outside the
+ * actor. This part chooses the scopes that the sender may read beforehand, and checks access to each result afterwards. Pending
+ * requests are not durable, because their callers do not survive a crash either.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -13,19 +14,20 @@ import type { Replicas } from './replicas.ts';
 import type { Scopes } from './scopes.ts';
 import type { TrustBook } from './trust-book.ts';
 
-const ASKED_MAX = 1024; // questions at once: the index answers in milliseconds
+const ASKED_MAX = 1024; // concurrent searches; the index answers in milliseconds
 const PATIENCE: Millis = 30_000;
+/** How many search results are considered when building a context. */
 const CONTEXT_FOUND = 100;
-const GAPS_MAX = 16; // as the contract has it
+const GAPS_MAX = 16; // the contract's limit on `gaps`, the reasons why a result may be incomplete
 const GAP_CHARS_MAX = 512;
 const CAUSE_CHARS_MAX = 400;
 
 interface Asked {
   readonly heard: Pick<Heard, 'speaker' | 'envelope'>;
   readonly request: memory.RecallRequest;
-  /** What is to be built of the answer; null: the answer itself is wanted. */
+  /** The token budget of a context request, or null for a plain recall. */
   readonly tokens: number | null;
-  /** Whole names of what is searched. */
+  /** The full names of the scopes to search. */
   readonly scopes: readonly string[];
   /** The scopes that were considered, including those that a policy forbids. */
   readonly known: readonly string[];
@@ -59,13 +61,13 @@ export class Recalls implements Part {
     ];
   }
 
-  /** What waited for operations that came: looks whether it can go on. */
+  /** Resumes the requests that waited for a write (`request.after`) that is now visible. */
   proceed(turn: Turn): void {
     for (const [key, asked] of this.#asked) {
       if (asked.request.after === undefined || !this.#covers(asked.request.after)) continue;
       turn.out.timer(key, null);
       const { after: _, ...request } = asked.request;
-      // The awaited memory can be in a federation that this host did not know when the question was asked.
+      // The awaited memory can be in a federation that this host did not know when the request arrived.
       const { speaker } = asked.heard;
       const joined = request.scopes === undefined ? this.#readable(speaker).filter((each) => !asked.known.includes(each)) : [];
       const allowed = joined.filter((each) => this.#engrams.rights.refusal({ ...asked.heard, ...turn }, each) === null);
@@ -125,7 +127,7 @@ export class Recalls implements Part {
     return this.#scopes.of(token)?.covers(token) === true;
   }
 
-  /** Hears first what other hosts know, where that was asked for. */
+  /** Starts the search. If the request has a consistency level, first syncs with enough replicas of each scope. */
   #gather(key: string, asked: Asked, turn: Turn): void {
     const { request, heard } = asked;
     const shared = request.level === undefined ? [] : this.#scopesOf(asked).filter((each) => this.#replicas.shared(each));
@@ -165,7 +167,7 @@ export class Recalls implements Part {
   }
 
   #readable(speaker: Speaker): readonly string[] {
-    // Who is in a federation is no memory of an agent, and nothing to put before a model.
+    // Leave out control scopes: federation membership is not an agent's memory, and does not belong in a prompt.
     const shared = [...this.#scopes.shared()].filter(
       (name) => !name.startsWith('control/') && mayRead(speaker, name, this.#scopes.settings(name)),
     );

@@ -1,16 +1,17 @@
 /**
- * Splits a request that does not fit one message. A frontier lists every log, and a memory that is written from the command line has a
- * log for each command. Fragments may arrive in any order; if one is lost, the request is lost and the sync starts again.
+ * Splits a sync request that does not fit in one message, and reassembles it. A request can list every log of a scope, and a
+ * memory that is written from the command line has one log per command. Fragments may arrive in any order. If one is lost, the
+ * whole request is lost and the sync starts again.
  *
- *   fragment   number of the request · its length · number of the fragment · bytes
+ *   fragment   request id · request length · fragment index · bytes
  */
 import { type ByteReader, ByteWriter } from './lanes.ts';
 
 /** A request of up to this size needs no fragments. */
 export const FRAGMENT_BYTES = 180_000;
-const REQUEST_BYTES_MAX = 33_554_432; // the frontier of a scope with `LOGS_MAX` logs is smaller
+const REQUEST_BYTES_MAX = 33_554_432; // a list of `LOGS_MAX` logs is smaller than this
 
-/** `id` tells the request from the previous ones. */
+/** Splits a request into fragments. `id` distinguishes it from earlier requests. */
 export function fragmentsOf(request: Uint8Array, id: number): readonly Uint8Array[] {
   return Array.from({ length: Math.ceil(request.length / FRAGMENT_BYTES) }, (_, i) => {
     const to = new ByteWriter();
@@ -20,12 +21,14 @@ export function fragmentsOf(request: Uint8Array, id: number): readonly Uint8Arra
   });
 }
 
-/** Puts the latest request of one peer together. */
+/** Reassembles the latest request from one peer. */
 export class Reassembly {
   #key = '';
   readonly #fragments: Map<number, Uint8Array> = new Map();
 
-  /** The request once it is whole, else null. A malformed fragment makes the reader bad. */
+  /**
+   * Adds a fragment. Returns the request once it is complete, otherwise null. A malformed fragment marks the reader as failed.
+   */
   take(from: ByteReader): Uint8Array | null {
     const [id, length, number] = [from.whole(), from.whole(), from.whole()];
     const bytes = from.rest();

@@ -1,20 +1,25 @@
 /**
- * What two replicas of a scope say to become equal, as bytes; who sends them when is somebody else's matter.
+ * Builds and parses the binary payloads with which two replicas of a memory scope find and exchange missing operations.
+ * `session.ts` decides when to send them.
  *
- *   few authors                                      many authors
- *   A ── frontier ───────────────────────────▶ B    A ── one cell of the sketch of heads ──▶ B   equal: nothing more
- *   A ◀── delta, and what B wants ──────────── B    A ◀── more cells, until they decode ──── B
- *   A ── delta ──────────────────────────────▶ B    A ── wants ─▶ B, and on as with few
+ * A frontier lists the signed length of every log. With many logs, replicas instead compare a sketch of the logs' heads: a
+ * rateless invertible Bloom lookup table (RIBLT), whose cells decode to the differences. `wants` is a request, and `delta` its
+ * reply. A log is frozen if its author signed two histories (a fork).
  *
- * wants     u8 (1: also every log that is not listed; then each entry has 4 bytes of its head, or where it is frozen) · entries: 8 bytes of the log, length
- *           signed * 2 (+ 1 frozen) · digests of heads whose logs are unknown here, 8 bytes each
- * delta     u8 1 · proofs of forks · segments
+ *   few logs                                         many logs
+ *   A ── frontier ───────────────────────────▶ B    A ── one cell of the sketch ─────────▶ B   if equal, done
+ *   A ◀── delta, and what B wants ──────────── B    A ◀── more cells, until they decode ── B
+ *   A ── delta ──────────────────────────────▶ B    A ── wants ──▶ B, then as on the left
  *
- * Where operations are equal and words are missing, somebody withheld them; then single ones are asked for and given:
+ *   wants     u8 (1 = also send all unlisted logs) · entries · 8-byte digests of heads whose logs the sender does not know
+ *   entry     log id (8 bytes) · signed length * 2, + 1 if frozen · if u8 is 1, 4 bytes of the head or the fork position
+ *   delta     u8 1 · fork proofs · segments
  *
- * wants     u8 2 · places
- * delta     u8 2 · places, each with the length and the bytes of its payload
- * place     sequence * 2, or sequence * 2 + 1 and 8 bytes of the log where it is another one than before
+ * If the operations are equal but a peer has withheld some payloads, those are requested individually:
+ *
+ *   wants     u8 2 · positions
+ *   delta     u8 2 · positions, each with the length and bytes of its payload
+ *   position  sequence * 2, or sequence * 2 + 1 and the log id if the log differs from the previous position's
  */
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { ByteReader, ByteWriter, withWriter } from './lanes.ts';
@@ -24,30 +29,37 @@ import { FORK_BYTES_MAX } from './fork.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';
 
-export const DELTA_BYTES_MAX = 16_777_216; // what one answer holds at most, beside a last segment that cannot be cut
-const SIGNATURE_WEIGHT = 1024; // verifying one takes as long as taking in so many bytes
+export const DELTA_BYTES_MAX = 16_777_216; // per reply; the last segment may exceed it, because a segment cannot be split
+const SIGNATURE_WEIGHT = 1024; // verifying a signature takes as long as applying this many bytes
 const VERSION = 1;
+/** The first byte of a request or reply for individual payloads. */
 const PAYLOADS = 2;
-const PAYLOADS_BYTES = 49_152; // of one answer: they are taken at once
+const PAYLOADS_BYTES = 49_152; // per reply with individual payloads, which is applied in one turn
+/** The flag of a request that also asks for all unlisted logs. */
 const ALL = 1;
 
-/** All that this replica can send on, in one order on all replicas, for replicas with few authors between them. */
+/** Encodes the replica's frontier as a request, in the same order on every replica. Suits scopes with few logs. */
 export function frontier(scope: Scope): Uint8Array {
   const logs = scope.logs.filter((each) => each.headKnown).toSorted((a, b) => a.low - b.low || a.high - b.high);
   return writeWants({ all: true, logs, digests: [] });
 }
 
-/** A prefix of the sketch of heads; two of one cell are equal exactly if the replicas are (but for a chance of 2^-96). */
+/**
+ * Encodes the cells [from, to) of the sketch of heads. Two replicas' first cells match only if their heads do, except with
+ * probability 2^-96.
+ */
 export function headCells(scope: Scope, to: number, from = 0): Uint8Array {
   return scope.heads.encode(Math.min(to, scope.heads.cells), from);
 }
 
 export type Compared =
   | { readonly ok: true; readonly equal: boolean; readonly wants: Uint8Array }
-  /** `more`: ask for a longer prefix; `frontier`: the sketch cannot tell, exchange frontiers. */
+  /**
+   * `more` means that more cells are needed. `frontier` means that the sketch cannot be decoded, so frontiers must be exchanged.
+   */
   | { readonly ok: false; readonly reason: 'more' | 'frontier' };
 
-/** What to ask the owner of these cells for. */
+/** Compares a peer's sketch cells with the local heads, and builds the request for the logs that differ. */
 export function compareHeads(scope: Scope, cells: Uint8Array): Compared {
   const decoded = scope.heads.decode(cells);
   if (!decoded.ok) {
@@ -73,15 +85,16 @@ export type Answer =
   | {
       readonly ok: true;
       readonly delta: Uint8Array;
-      /** What the asker has and this replica wants; null where that is nothing. */
+      /** A request for what the peer has and this replica lacks, or null if there is nothing. */
       readonly wants: Uint8Array | null;
-      /** Not everything fitted: ask again when the delta was taken. */
+      /** Whether the delta is incomplete. The peer should ask again after applying it. */
       readonly more: boolean;
-      /** The asker lacks operations that were cut here: it needs a snapshot. */
+      /** Whether the peer lacks operations that this replica has compacted, and so needs a snapshot. */
       readonly cut: boolean;
     }
   | { readonly ok: false; readonly reason: 'bytes' };
 
+/** Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. */
 export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA_BYTES_MAX): Answer {
   if (asked[0] === PAYLOADS) return payloads(scope, new ByteReader(asked, 1));
   const wants = readWants(asked);
@@ -109,19 +122,19 @@ export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA
   for (const { low, high, length, frozen, head } of wants.entries) {
     const log = scope.logsTagged(low).find((each) => each.high === high);
     if (log === undefined) {
-      // Who has nothing of it either is not asked: the two would ask each other for ever.
+      // Ask for an unknown log only if the peer has some of it, or the two would ask each other forever.
       if (length > 0 || frozen) missing.push({ low, high, length: 0, frozen: false });
       continue;
     }
-    if (listed.has(log)) continue; // each log is answered once, however often it is asked for
+    if (listed.has(log)) continue; // answer each log once, however often it is listed
     listed.add(log);
     const mine = log.frozenAt !== null;
-    // Where both know that he parted from himself, one of them may know of an earlier place.
+    // Send the fork proof unless the peer has frozen the log at the same position. One side may know of an earlier fork.
     if (mine && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
     const { signed } = log;
     if (signed > length) send(log, length);
     else if (signed === length && !mine && !frozen) {
-      // Asked for although the lengths are equal: the heads differ. The whole log shows where.
+      // With equal lengths but different heads, the log has forked. Send all of it, so that the peer can find where.
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
     }
     if (signed < length || (frozen && !mine)) missing.push({ low, high, length: signed, frozen: mine });
@@ -145,13 +158,13 @@ export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA
   return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, cut };
 }
 
-/** What to ask for to get back single payloads that somebody withheld, as many as are given at once; null where none is missing. */
+/** Builds a request for one batch of payloads that a peer withheld. Returns null if none are missing. */
 export function missingPayloads(scope: Scope): Uint8Array | null {
   const to = new ByteWriter();
   to.byte(PAYLOADS);
   let last: Log | null = null;
   for (const log of scope.logs) {
-    if (log.folded >= log.foldable) continue; // without them it does not count to its end
+    if (log.folded >= log.foldable) continue; // only a log that is not fully applied can be waiting for payloads
     if (to.at >= PAYLOADS_BYTES) break;
     for (const sequence of log.stripped) if (!log.erasing.has(sequence)) last = writePlace(to, last, log, sequence);
   }
@@ -186,7 +199,7 @@ function takePayloads(scope: Scope, from: ByteReader, now: number): DeltaTaken {
   return { added, forked: false, refused: [], bytes: from.bad };
 }
 
-/** `last`: the log of the place before. */
+/** Writes an operation's position. `last` is the log of the previous position. */
 function writePlace(to: ByteWriter, last: Log | null, log: Log, sequence: number): Log {
   to.whole(sequence * 2 + (log === last ? 0 : 1));
   if (log === last) return log;
@@ -206,22 +219,22 @@ function readPlace(scope: Scope, last: Log | null, from: ByteReader): [Log | nul
 export interface DeltaTaken {
   readonly added: number;
   readonly forked: boolean;
-  /** `signature` or `bytes` also where a log parted from what is here: `askAgain`. */
+  /** Rejected segments. `signature` or `bytes` can also mean that the log has forked: see `askAgain`. */
   readonly refused: readonly { readonly log: LogName; readonly reason: LogRefusal | 'not-admitted' }[];
-  /** The rest could not be read. */
+  /** Whether the delta was malformed, so that the rest of it was not read. */
   readonly bytes: boolean;
 }
 
-/** What a delta has at most that is taken in one turn. */
+/** Limits on a delta that is applied in one turn. */
 export interface Portion {
-  /** Each is a signature to verify. */
+  /** The maximum number of segments. Each has a signature to verify. */
   readonly segments: number;
-  /** Of one segment. */
+  /** The maximum number of operations per segment. */
   readonly operations: number;
 }
 const EVERYTHING: Portion = { segments: Infinity, operations: Infinity };
 
-/** Takes a delta of anybody: each segment stands for itself, whole or not at all. Never throws. */
+/** Applies a delta from an untrusted peer. Each segment is verified and applied atomically. Never throws. */
 export function takeDelta(scope: Scope, delta: Uint8Array, now: number, most: Portion = EVERYTHING): DeltaTaken {
   const from = new ByteReader(delta);
   const refused: { log: LogName; reason: LogRefusal | 'not-admitted' }[] = [];
@@ -252,7 +265,10 @@ export function takeDelta(scope: Scope, delta: Uint8Array, now: number, most: Po
   return { added, forked, refused, bytes: from.bad || from.at !== from.end };
 }
 
-/** The same delta in parts that are taken one by one, a segment at least in each; never none. */
+/**
+ * Splits a delta into pieces of about `bytesMax` that can be applied one by one. Segments are not split, and there is always at
+ * least one piece.
+ */
 export function cutDelta(
   delta: Uint8Array,
   bytesMax: number,
@@ -278,8 +294,11 @@ export function cutDelta(
   return { pieces, operations };
 }
 
-/** What to ask a peer for whose heads are equal and whose state is not: logs that do not count to their end here, from where they
- *  stop, and the whole of those behind the records that differ. Yields how many records it looked at, a log at a time. */
+/**
+ * Builds a request for a peer whose log heads are equal but whose state differs. It asks for the rest of each log that is not
+ * fully applied here, and for all of each log that contributes to a differing record. Yields the number of records examined, once
+ * per log.
+ */
 export function* compareStates(scope: Scope, cells: Uint8Array): Generator<number, Uint8Array> {
   const decoded = scope.fold.sketch.decode(cells);
   const differ = new Set<number>(decoded.ok ? decoded.mine.low : []);
@@ -300,8 +319,11 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
   );
 }
 
-/** Asks for the whole of logs that did not continue what is here: either the sender invents, or the author signed two histories,
- *  and then the whole is the proof. Null where there is nothing to ask. Once a peer and log: who invents does it again. */
+/**
+ * Builds a request for the whole of each log whose segment did not continue the local copy, or returns null if there is none.
+ * Either the sender forged the data, or the log has forked and the whole log will prove it. Send this only once per exchange,
+ * because a forger would fail again.
+ */
 export function askAgain(scope: Scope, { refused }: DeltaTaken): Uint8Array | null {
   const entries: Entry[] = [];
   for (const { log: name, reason } of refused) {
@@ -311,7 +333,7 @@ export function askAgain(scope: Scope, { refused }: DeltaTaken): Uint8Array | nu
   return entries.length === 0 ? null : writeEntries(entries);
 }
 
-/** Everything that can be sent on: what is stored, and loaded by taking it. */
+/** Encodes all signed operations and fork proofs as one delta, from which `takeDelta` can rebuild the scope. */
 export function wholeDelta(scope: Scope): Uint8Array {
   const segments = scope.logs.flatMap((each) => each.segments(0, Infinity));
   return writeDelta([...scope.forks.values()], segments);
