@@ -1,29 +1,32 @@
-/** Removes words, personal data and fields from a copy of a memory. The original stays as it is. */
+/**
+ * Redacts given words, personal data and fields from a copy of a memory before it is shared or promoted. The original is not
+ * changed.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 
 const GONE = '[redacted]';
 /** Used where the long marker would make a field exceed its limit. */
 const GONE_SHORT = '█';
-/** Each form is bounded, so that no text takes longer than its length. */
+/** Patterns of personal data. All repetitions are bounded, so that matching takes linear time. */
 const PERSONAL = [
-  /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // e-mail
-  /\b(?:\d{1,3}\.){3}\d{1,3}\b/g, // addresses of machines
+  /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // email addresses
+  /\b(?:\d{1,3}\.){3}\d{1,3}\b/g, // IPv4 addresses; the next pattern matches uncompressed IPv6
   /\b(?:[0-9a-f]{1,4}:){3,7}[0-9a-f]{1,4}\b/gi,
   /(?<![\w:])(?:(?:[0-9a-f]{1,4}:){1,7}(?:(?::[0-9a-f]{1,4}){1,7}|:)|:(?::[0-9a-f]{1,4}){1,7})(?!\w)/gi, // IPv6 with `::`
-  /(?:\+|\b)\d[\d ()./-]{6,22}\d\b/g, // telephone, cards, accounts
+  /(?:\+|\b)\d[\d ()./-]{6,22}\d\b/g, // telephone, card and account numbers
 ];
 const IGNORED = /[\p{M}\p{Default_Ignorable_Code_Point}]/gu;
 
 type Span = readonly [start: number, end: number];
 
-/** A text in the form in which it is compared, with the span of the original that each of its code units stands for. */
+/** Normalized text for matching. `starts` and `ends` map each of its code units to a span of the original. */
 interface Folded {
   readonly text: string;
   readonly starts: readonly number[];
   readonly ends: readonly number[];
 }
 
-/** What of a memory others may know. */
+/** Returns the fields of a memory that may be shared with another agent. */
 export function sharedForm(engram: memory.EngramRecord): memory.SharedEngram {
   const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = engram;
   const { validFrom, validTo, tags, links, events } = engram;
@@ -47,7 +50,8 @@ export function redact(
     const value = engram[field];
     return value === null || drop.includes(field) ? null : clean(value, limit);
   };
-  // Not for personal data: the key in a federation's name can look like a telephone number.
+  // Scope and author names are checked only for the given words, because the key in a federation's name can look like a telephone
+  // number.
   const names = (text: string): boolean => spansIn(text, wanted, false).length > 0;
   const { document, ...rest } = engram;
   const { scope, author, tags, links = [], events = [] } = engram;
@@ -68,7 +72,9 @@ export function redact(
   };
 }
 
-/** Everything is found in the original, so that one replacement cannot hide another match. */
+/**
+ * Returns the sorted spans to redact. All are found before any is replaced, so that one replacement cannot hide another match.
+ */
 function spansIn(text: string, wanted: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
   const { text: plain, starts, ends } = fold(text);
   const spans: Span[] = [];
@@ -95,7 +101,7 @@ function replaced(text: string, spans: readonly Span[], marker: string): string 
   return out + text.slice(at);
 }
 
-/** Ignores case, accents, compatibility forms, invisible characters, the style of quotes and dashes, and the amount of space. */
+/** Normalizes case, accents, compatibility forms, invisible characters, quotes, dashes and whitespace. */
 function fold(original: string): Folded {
   const units: string[] = [];
   const starts: number[] = [];
@@ -119,7 +125,7 @@ function fold(original: string): Folded {
 
 function foldCharacter(character: string): string {
   if (character > ' ' && character <= '~') return character.toLowerCase();
-  // Through upper case, so that ß equals ss, and both forms of sigma are equal.
+  // Convert through upper case, so that ß equals ss and both forms of sigma are equal.
   const plain = character.normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replaceAll(IGNORED, '');
   return plain
     .replaceAll(/\s/g, ' ')

@@ -1,8 +1,9 @@
 /**
- * What a shared store holds of a replica's scopes, and what it lacks. A row is a signed segment of one log, or the snapshot of a scope
- * that was compacted. A snapshot replaces all earlier rows of its scope.
+ * Tracks which operations of a replica's memory scopes a shared store (such as PostgreSQL or Redis) already has. It applies rows
+ * read from the store, and computes the rows to write. A row is a signed segment of one log, or a snapshot of a compacted scope,
+ * which replaces all earlier rows of that scope.
  *
- *   row   u8 kind · length of the scope's name · the name · a segment (`log`) or a snapshot (`snapshot`)
+ *   row   u8 kind · length of the scope's name · the name · a segment (see `log.ts`) or a snapshot (see `snapshot.ts`)
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { concat, hex, type Json, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
@@ -19,18 +20,18 @@ import { mergeSnapshot, readSnapshot, Snapshot } from './snapshot.ts';
 const [SEGMENT, SNAPSHOT] = [1, 2];
 const SEGMENT_BYTES = 131_072;
 const BATCH_BYTES = 4_194_304;
-const AUTHORS_MAX = 900; // the list is passed on to peers, whose contract takes 1,000
-/** What a step costs, in operations that are folded. */
+const AUTHORS_MAX = 900; // the list is passed on to peers, whose contract allows 1,000
+/** The cost of a step, in units of one applied operation. */
 const [ROW_COST, RECORD_COST] = [20, 2];
 
-/** A row that cannot be taken. */
+/** Thrown for a row that is malformed or fails verification. */
 export class BadRow extends Error {}
 
 export interface Outgoing {
   readonly rows: readonly RowWrite[];
-  /** It replaces a whole scope, so the store must not have changed since it was read. */
+  /** Whether the rows replace a whole scope, so that they may be written only if the store has not changed since it was read. */
   readonly isExclusive: boolean;
-  /** The store lacks more than this. */
+  /** Whether more rows remain to be written after these. */
   readonly hasMore: boolean;
 }
 
@@ -43,12 +44,12 @@ interface StoredSegment {
 }
 
 interface StoredLog {
-  /** How far its rows reach without a gap. */
+  /** How many operations the stored rows cover without a gap. */
   length: number;
   readonly rows: Map<string, StoredSegment>;
-  /** Rows beyond a gap, by their first sequence. A rewritten row is read after those that follow it. */
+  /** Rows beyond a gap, by their first sequence number. Gaps occur because a rewritten row is read after those that follow it. */
   readonly waiting: Map<number, { readonly row: SharedRow; readonly segment: Segment }[]>;
-  /** The number of erased operations at which all rows were last found to lack them. */
+  /** The log's count of erased payloads when no row last needed rewriting. Lets `#staleRows` skip its scan. */
   clean: number;
 }
 
@@ -65,7 +66,10 @@ export class RelayIndex {
     this.#selects = selects;
   }
 
-  /** Takes rows in the order of their versions. Yields what each step costs; `turn.at` is the current turn. @throws BadRow */
+  /**
+   * Applies rows in version order, and yields the cost of each step. `turn.at` is the current turn.
+   * @throws BadRow
+   */
   *take(rows: readonly SharedRow[], turn: { readonly at: RelayTurn }): Generator<number, void> {
     for (const row of rows) {
       const from = new ByteReader(row.bytes);
@@ -83,7 +87,7 @@ export class RelayIndex {
     }
   }
 
-  /** A scope that is restricted to a region, or belongs to a federation, has its own rules for who holds it. */
+  /** Whether a scope syncs through the store. Scopes that are restricted to a region or belong to a federation never do. */
   shares(name: string, { scopes }: RelayTurn): boolean {
     const { region, members } = scopes.settings(name);
     return region === null && members === null && this.#selects(wholeOf(name));
@@ -96,7 +100,10 @@ export class RelayIndex {
     return log !== null && this.#logOf(held!.name, log.name).length > Number.parseInt(id.slice(17), 36);
   }
 
-  /** What to write next. Erased text is removed only once its erasure is in the store, or readers would wait for the text. */
+  /**
+   * Returns the rows to write next. Erased text is removed only after its erase operation is in the store, or readers would wait
+   * for the missing text.
+   */
   outgoing(turn: RelayTurn): Outgoing {
     const held = [...turn.scopes.names()].flatMap((name) => (this.shares(name, turn) ? (turn.scopes.get(name) ?? []) : []));
     const whole = held.find((each) => this.#needsSnapshot(each));
@@ -163,7 +170,10 @@ export class RelayIndex {
     for (const cut of cuts) this.#logOf(name, cut.name).length = cut.mark.length;
   }
 
-  /** Compacted operations cannot be written as segments, whether to add them or to remove their text. */
+  /**
+   * Whether the scope must be written as a snapshot. Compacted operations cannot be written as segments, either to add them or to
+   * remove their text.
+   */
   #needsSnapshot({ name, scope }: EngramScope): boolean {
     const lengthOf = (log: Log): number => this.#logOf(name, log.name).length;
     if (scope.logs.some((log) => log.base > lengthOf(log))) return true;
@@ -189,7 +199,7 @@ export class RelayIndex {
     }));
   }
 
-  /** The rows that hold text which is erased here. */
+  /** Returns the stored rows that contain text which this replica has erased. */
   #staleRows(name: string, log: Log): [string, StoredSegment][] {
     const stored = this.#logOf(name, log.name);
     if (log.stripped.size === stored.clean) return [];
@@ -216,7 +226,7 @@ export class RelayIndex {
   }
 }
 
-/** Opens the scope for the authors of these logs. */
+/** Configures the scope to sync through a shared store, adds the authors of these logs to it, and returns it. */
 function admit(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EngramScope {
   const settings = scopes.settings(name);
   const { authors = [] } = settings;
@@ -239,6 +249,7 @@ function* segmentRows(name: string, log: Log, start: number, expected: 0 | null)
   }
 }
 
+/** Whether the log has a signed erase operation at or after `from`. */
 function erases(log: Log, from: number): boolean {
   const operation = new OperationReader();
   for (let sequence = from; sequence < log.signed; sequence++) {
@@ -263,7 +274,7 @@ function segmentBytes(name: string, segment: Segment): Uint8Array {
   return rowBytes(SEGMENT, name, to.taken());
 }
 
-/** Names of scopes are ASCII. */
+/** Encodes a row. Scope names are ASCII, so their length in characters and bytes is the same. */
 function rowBytes(kind: number, name: string, content: Uint8Array): Uint8Array {
   const to = new ByteWriter();
   to.byte(kind);

@@ -1,8 +1,8 @@
 /**
- * Lets the code that exchanges operations with a shared store work on the scopes, in turns of the actor. Operations can be larger than
- * a message, so the work is handed over beside the message that asks for a turn.
+ * The part of the memory actor that lets the shared-store sync code (the "relay") access the scopes inside the actor's turns.
+ * Operations can be larger than a message, so the message carries only a job number and the work is passed through `RelayJobs`.
  *
- * Durable: the idempotency keys of memories that the shared store does not have yet (`claim`).
+ * It also stores claims: the idempotency keys of memories that the shared store does not have yet.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -13,7 +13,7 @@ import type { Scopes } from './scopes.ts';
 
 const CLAIM_TABLE = 'claim';
 
-/** Only a host's own process sends it. */
+/** An internal request to run a job, which only the host's own process sends. */
 export const RelayIntent: Contract<{ job: number }> = defineContract(
   'memory.intent.relay.v1',
   Type.Object({ job: Type.Integer() }, { additionalProperties: false }),
@@ -22,15 +22,15 @@ export const RelayIntent: Contract<{ job: number }> = defineContract(
 
 export interface RelayTurn extends Turn {
   readonly scopes: Scopes;
-  /** Idempotency keys by the id of their memory. */
+  /** The pending claims, by memory id. */
   readonly claims: ReadonlyMap<string, string>;
   dropClaim(id: string): void;
-  /** The scope was replaced by its merge with a snapshot. */
+  /** Reports that the scope was replaced by its merge with a snapshot. */
   replaced(scope: string): void;
 }
 
 export interface RelayJobs {
-  /** Whether a `learn` with an idempotency key is stored once among all replicas. */
+  /** Whether a `learn` with an idempotency key is stored only once across all replicas. */
   readonly deduplicates: boolean;
   run(job: number, turn: RelayTurn): void;
 }
@@ -51,7 +51,10 @@ export class Relay implements Part {
     if (table === CLAIM_TABLE) this.#claims.set(key, value as string);
   }
 
-  /** Commits the key with the memory, so that a replica that returns after a crash can still find out that it lost. */
+  /**
+   * Stores a claim in the same commit as its memory, so that a replica can find out even after a crash that another one used the
+   * key first.
+   */
   answered({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
     if (!this.#jobs.deduplicates || type !== memory.LearnIntent.type || idempotencyKey === id || !answer.ok) return;
     const key = claimKey(source, idempotencyKey);

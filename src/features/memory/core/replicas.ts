@@ -1,9 +1,13 @@
 /**
- * What follows from other hosts holding a scope too: how many of them have something by now, what may be cut because all have it,
- * how who comes later begins, and what is known of and given by nobody.
+ * The part of the memory actor that tracks how far each replica of a scope has got, and acts on it:
  *
- * Durable: how long logs were when this host and another one were equal (`held`), so that two places that only meet now and then cut
- * too. The rest is soft: after a crash replicas compare anew.
+ * - It lets requests wait until enough replicas have a write (barriers).
+ * - It compacts the operations that all replicas have.
+ * - It starts snapshot transfers for replicas that lack compacted operations.
+ * - It reports withheld operations, exceeded quotas and forked logs.
+ *
+ * The log lengths at the last successful sync with each peer are durable, so that hosts that rarely connect can compact too.
+ * Other progress is rebuilt by syncing after a restart.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Millis } from '../../../core/kernel/index.ts';
@@ -25,39 +29,44 @@ import type { Syncs } from './syncs.ts';
 
 const SOON: Millis = 20;
 const PATIENCE: Millis = 30_000;
-const CUT_MIN = 1024; // operations that are worth cutting
-const CUT_MAX = 256; // at once, and a log at least: what stays of them is copied and stored in one turn
-const CUT_STEP = 400; // read in well under a millisecond
+const CUT_MIN = 1024; // a compaction starts only when this many operations are eligible
+const CUT_MAX = 256; // operations per compaction, but at least one log; the kept ones are copied and stored in one turn
+const CUT_STEP = 400; // operations read per turn, in well under a millisecond
 const DAY: Millis = 86_400_000;
-const HEADS_MAX = 4000; // of one message
-const TOLD_MAX = 16; // scopes whose heads are told in one turn, or fewer with many replicas
-/** By host and scope. */
+const HEADS_MAX = 4000; // log heads per message
+const TOLD_MAX = 16; // scopes whose heads are announced per turn, or fewer if they have many replicas
+/** By peer and scope, the log lengths that the peer is known to have. */
 const HELD_TABLE = 'held';
-const HELD_BYTES_MAX = 180_000; // in base 64 below what a record may have; whoever has more logs meets his peers often
+const HELD_BYTES_MAX = 180_000; // stays below a record's size limit in base64; a longer list is kept only in RAM
 
+/** A peer's announcement that it has more of a log than this host. */
 interface Claim {
   readonly peer: string;
   readonly scope: string;
-  /** The log, as the ids of its memories begin. */
+  /** The log's tag: the prefix of its memories' ids. */
   readonly log: string;
   readonly length: number;
   readonly since: Millis;
-  /** Syncs with him that ended since, and did not bring it. */
+  /** How many syncs with the peer have ended since the announcement without delivering the operations. */
   barren: number;
 }
-const BARREN_MAX = 2; // one may have ended while he was still hearing of it himself
+const BARREN_MAX = 2; // such syncs before the peer is reported; one may have ended before it had the operations itself
 
-/** What keeps somebody from being believed or taken, for who answers for this host. */
+/** A problem with a peer or an author, reported to this host's operator. */
 export interface Trouble {
-  /** withheld: a peer says that he has it, and does not give it. over-quota: an author wrote more than is taken. forked: he signed two histories. */
+  /**
+   * - `withheld`: a peer announces operations but does not send them.
+   * - `over-quota`: an author wrote more than the quota allows.
+   * - `forked`: an author signed two histories of one log.
+   */
   readonly kind: 'withheld' | 'over-quota' | 'forked';
   readonly scope: string;
-  /** The peer, or the author as an agent or a key. */
+  /** The peer's address, or the author's host or key. `what` describes the problem. */
   readonly who: string;
   readonly what: string;
 }
 
-/** Somebody waits until so many hosts are as far as this one was. */
+/** A wait until `needed` of the scope's `of` replicas, including this one, have synced with this host since the time `since`. */
 interface Barrier {
   readonly scope: string;
   readonly since: Millis;
@@ -72,25 +81,25 @@ export class Replicas implements Part {
   readonly #scopes: Scopes;
   readonly #config: MemoryConfig;
   readonly #syncs: Syncs;
-  /** By scope and host: how long the logs were when the two were last equal. */
+  /** By scope and peer, the length of each log when the two replicas were last equal. */
   readonly #equal: Map<string, Map<string, Uint32Array>> = new Map();
   readonly #barriers: Map<string, Barrier> = new Map();
-  /** Null: it begins in a moment. */
+  /** Running compactions by scope. Null means that one is scheduled to start. */
   readonly #cuts: Map<string, Cut | null> = new Map();
-  /** Scopes that were worth it, and are cut to the end. */
+  /** Scopes whose compaction has started and continues in further batches, even below `CUT_MIN`. */
   readonly #cutting: Set<string> = new Set();
-  /** How many operations are cut at once, where the usual number of them was not enough. */
+  /** By scope, an enlarged batch size, if the default one allowed no progress. */
   readonly #portions: Map<string, number> = new Map();
   readonly #transfers: SnapshotTransfers;
-  /** By peer, scope and log: what he says to have and is not here. */
+  /** By peer, scope and log, the announced operations that this host lacks. */
   readonly #claimed: Map<string, Claim> = new Map();
-  /** Troubles that were written down. */
+  /** Problems that were already recorded in the ledger. */
   readonly #said: Set<string> = new Set();
-  /** By peer and scope: operations when heads were told last. */
+  /** By peer and scope, the total operation count when the heads were last announced. */
   readonly #told: Map<string, number> = new Map();
-  /** Scopes whose heads are still to be told in this round. */
+  /** Scopes whose heads are still to be announced in this round. */
   #toTell: string[] | null = null;
-  /** Hosts by scope that logs are cut without. */
+  /** Pairs of host and scope for which compaction no longer waits. */
   readonly #evicted: Set<string> = new Set();
   readonly #host: string;
   #count = 0;
@@ -103,7 +112,7 @@ export class Replicas implements Part {
     this.#syncs = syncs;
     this.#transfers = new SnapshotTransfers(`${this.name}/snapshot`, scopes, config.quota, {
       replaced: (peer, name, turn) => {
-        this.#equal.delete(name); // its logs have other places now
+        this.#equal.delete(name); // the new scope has different log indexes
         this.#cuts.delete(name);
         this.#syncs.beginAgain(peer, name, turn);
       },
@@ -142,12 +151,12 @@ export class Replicas implements Part {
     }
   }
 
-  /** Whether logs are being cut or put in place of others, or will be in a moment. */
+  /** Whether a compaction or a snapshot merge is running or scheduled. */
   get busy(): boolean {
     return this.#cuts.size > 0 || this.merging;
   }
 
-  /** Whether a snapshot is being merged: readers do not see all of it yet, and the store still holds the logs that it replaces. */
+  /** Whether a snapshot is being merged. Readers do not see all of it yet, and the store still has the logs that it replaces. */
   get merging(): boolean {
     return this.#transfers.merging;
   }
@@ -156,14 +165,14 @@ export class Replicas implements Part {
     return this.#transfers.list();
   }
 
-  /** The scope was replaced, and not by a peer's snapshot. */
+  /** Resets the scope's replication state after a snapshot from a shared store replaced it. */
   replaced(name: string, turn: Turn): void {
     this.#equal.delete(name);
     this.#cuts.delete(name);
     for (const peer of this.#syncs.peersOf(name)) this.#syncs.beginAgain(peer, name, turn);
   }
 
-  /** Something was written or came: old operations may be cut. */
+  /** Called when operations were written or received. Repairs forks, and schedules head announcements and compaction. */
   moved(scope: string, turn: Turn): void {
     const { now, out } = turn;
     this.#transfers.moved(scope, turn);
@@ -199,7 +208,10 @@ export class Replicas implements Part {
     return this.#syncs.peersOf(scope).length > 0;
   }
 
-  /** Calls back once so many hosts are as far as this one is now, or `within` is over. `has`: those that are far enough already. */
+  /**
+   * Calls `done` once enough replicas for `level` have synced with this one, or after the timeout `within`. `has` selects peers
+   * that need no further sync.
+   */
   barrier(
     scope: string,
     level: memory.ConsistencyLevel,
@@ -242,6 +254,7 @@ export class Replicas implements Part {
     }
   }
 
+  /** Handles the result of a sync: requests a snapshot if needed, records the peer's progress and completes barriers. */
   #ended(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
@@ -268,7 +281,7 @@ export class Replicas implements Part {
     }
   }
 
-  /** The peer has so much of each log. Is kept where it may help to cut something. */
+  /** Records how much of each log the peer has. This is stored only if the scope is large enough to compact. */
   #hold(peer: string, name: string, lengths: Uint32Array, { now, out }: Turn): void {
     const hosts = this.#equalOf(name);
     const before = hosts.get(peer);
@@ -310,14 +323,17 @@ export class Replicas implements Part {
     return { ok: true };
   }
 
-  // What all have. Beyond it nobody will ask for an operation again.
+  // Whether the scope has enough uncompacted operations to try a compaction.
 
   #worthCutting(name: string): boolean {
     const scope = this.#scopes.get(name)?.scope;
     return scope !== undefined && scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= CUT_MIN;
   }
 
-  /** How much of a log every replica holds; whole days only, so that all of them draw the same line. */
+  /**
+   * Returns a function that gives how many operations of a log may be compacted: those that every replica has and that are past
+   * the retention period. The cutoff is rounded to whole days, so that all replicas use the same one.
+   */
   #stable(name: string, turn: Turn): (log: Log) => number {
     const { now } = turn;
     const hosts = this.#awaited(name, turn).map((peer) => this.#equal.get(name)?.get(peer));
@@ -325,7 +341,7 @@ export class Replicas implements Part {
     return (log) => {
       const length = Math.min(log.signed, ...hosts.map((lengths) => lengths?.[log.index] ?? 0));
       if (hosts.length === 0 && this.#config.retention === 0) return length;
-      let [from, to] = [log.base, length]; // stamps of a log grow
+      let [from, to] = [log.base, length]; // binary search, since a log's timestamps increase
       while (from < to) {
         const middle = Math.floor((from + to) / 2);
         if (log.stamp(middle).ms < until) from = middle + 1;
@@ -336,8 +352,9 @@ export class Replicas implements Part {
   }
 
   /**
-   * Replicas that have to hold what is cut. Who was away for too long is not among them, but only where most of the others are here, or
-   * half of them with the first by name: two halves that wait for each other no more would cut what the other one lacks.
+   * Returns the peers that must have an operation before it is compacted. Peers absent for longer than `evictAfter` are left out,
+   * but only if a majority is present, or exactly half including the top-ranked host. Otherwise both sides of a partition could
+   * compact what the other lacks.
    */
   #awaited(name: string, { now, out }: Turn): readonly string[] {
     const peers = this.#syncs.peersOf(name);
@@ -372,7 +389,7 @@ export class Replicas implements Part {
       return;
     }
     this.#cuts.delete(name);
-    // Logs that speak of each other can only be cut together.
+    // Logs that refer to each other can only be compacted together, so double the batch size if nothing was dropped.
     if (cut.dropped > 0) this.#portions.delete(name);
     else this.#portions.set(name, (this.#portions.get(name) ?? CUT_MAX) * 2);
     if (cut.dropped > 0 && cut.dropped < cut.ripe) {
@@ -384,7 +401,7 @@ export class Replicas implements Part {
     this.#scopes.use(name, out);
   }
 
-  // Heads go from host to host: who gives one peer less than another is found by what the two say.
+  // Announces the log lengths to peers, so that they can detect operations that are being withheld from them.
 
   #tellHeads(peers: readonly string[], name: string, { out }: Turn): void {
     const scope = this.#scopes.get(name)?.scope;
@@ -448,7 +465,7 @@ export class Replicas implements Part {
     const found: Trouble[] = [...this.#transfers.refusals()];
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#claimed.values()) {
-      // Who was thrown out since has more of his own, and nobody takes it.
+      // Ignore a revoked peer: it has later operations of its own that no replica accepts.
       if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
         continue;
       const key = `${peer} ${scope}`;
@@ -482,7 +499,7 @@ export class Replicas implements Part {
     return found;
   }
 
-  /** The host that signs with this key, where it is known. */
+  /** Returns the address of the host with this key, or `key/<prefix>` if it is unknown. */
   #nameOf(key: string, scope: string): string {
     const { replicas, members } = this.#scopes.settings(scope);
     return [...replicas, ...(members ?? [])].find((each) => each.key === key)?.host ?? `key/${key.slice(0, 16)}`;

@@ -1,8 +1,9 @@
 /**
- * What the owner of a host allows beyond what the name of a scope says (`access`): one question to the gate for each intent and
- * scope. The action is the contract, the resource the whole name of the scope. What was said is not shown to it: gates keep what they
- * decided on, and nothing that is forgotten may stay there. A refusal says which policy it was and is written down; what the gate
- * cannot answer is refused.
+ * Applies the host's policy to memory requests, in addition to the built-in rules in `access.ts`. The policy gate is asked once
+ * per request and scope, with the contract as the action and the scope's full name as the resource.
+ *
+ * The memory's content is not passed to the gate, because gates log their inputs and erased text must not survive there. A denial
+ * names its policy and is recorded in the ledger. If the gate throws, the request is denied.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Decision, Gate } from '../../../core/ports/index.ts';
@@ -11,12 +12,12 @@ import { type Heard, no } from './part.ts';
 export class Rights {
   readonly #gate: Gate | null;
 
-  /** Null: no policy is in force, and the name of a scope decides alone. */
+  /** If `gate` is null, there is no policy and only the built-in rules apply. */
   constructor(gate: Gate | null) {
     this.#gate = gate;
   }
 
-  /** Null where it may be done. */
+  /** Returns the error reply if the policy denies the request, otherwise null. */
   refusal(
     { speaker, envelope, now, out }: Omit<Heard, 'ctx'>,
     scope: string,

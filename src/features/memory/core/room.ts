@@ -1,13 +1,16 @@
 /**
- * The room `memory`: what the agents of one host know, in scopes that other hosts hold too.
+ * The `memory` actor. It owns the memories of one host's agents, in scopes that other hosts may replicate, and routes each input
+ * to the part that handles it (see `part.ts`).
  *
  *   message ─▶ part ─▶ operations in a scope ─┐
- *   another replica ─▶ operations ────────────┴─▶ fold ─▶ engrams that changed ─▶ records, trust, conflicts ─▶ whoever listens
+ *   another replica ─▶ operations ────────────┴─▶ state ─▶ changed entries ─▶ records, trust, conflicts ─▶ listeners
  *
- * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
- * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. `log` and `engram` are read on demand: see
- * `scopes.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
- * Causality decides before clocks, and trust is applied when a memory is read.
+ * Its tables include the operations (`log`), the memory entries derived from them (`engram`), marks for entries that are still to
+ * be derived (`unshown`), scope settings (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and
+ * `engram` are read on demand (see `scopes.ts`). Pending recalls and in-memory indexes are not durable. The search index is
+ * outside the actor and reads the `engram` table.
+ *
+ * Writes are ordered by causality first and by timestamp second. Trust is applied when a memory is read.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
@@ -47,46 +50,56 @@ import { readScopes } from './dormant-scopes.ts';
 
 export interface MemoryOptions {
   readonly crypto: Crypto;
-  /** Signs what the agents of this host say. */
+  /** The key pair that signs the writes of this host's agents. */
   readonly keys: KeyPair;
-  /** `host:<realm>/<host>` */
+  /** This host's address: `host:<realm>/<host>`. */
   readonly host: string;
-  /** The same on all hosts of a realm, and known to nobody else. */
+  /** A secret shared by all hosts of a realm. It salts the digests that replicas compare. */
   readonly secret?: Uint8Array;
-  /** A random 32-bit number, drawn anew for each room. Without it, copies of one store that write in the same second fork. */
+  /**
+   * A random 32-bit number, new for each instance of the actor. Without it, copies of one store that write in the same second
+   * fork their logs.
+   */
   readonly epochSeed?: number;
-  /** The policy of who owns this host, asked about each intent and scope. */
+  /** The host's policy gate, which is asked about each request and scope. */
   readonly gate?: Gate;
   readonly config?: Partial<MemoryConfig>;
-  /** Custom folds by their names; `YJS` merges documents. */
+  /** Custom merge functions by name. The one named `YJS` merges documents. */
   readonly folds?: ReadonlyMap<string, CustomFold>;
-  /** This actor's committed records. With them, scopes, logs and memories are cold tables; without them, `load` is given everything. */
+  /**
+   * This actor's committed records. If given, scopes, logs and memories are read on demand. Otherwise `load` must be given all
+   * records.
+   */
   readonly stored?: RecordSource;
-  /** No peer is reached without a request, so replicated scopes need not be loaded either. */
+  /** Whether peers are contacted only on request, so that replicated scopes can also be loaded on demand. */
   readonly isOffline?: boolean;
-  /** The work of syncing with shared stores. */
+  /** The jobs that sync with shared stores. */
   readonly relay?: RelayJobs | undefined;
-  /** Takes the place of `voters`, `quorum` and `arbiter` for universal memories. */
+  /** The consensus group for universal memories. It replaces the `voters`, `quorum` and `arbiter` settings. */
   readonly group?: Group | null;
 }
 
+/** The read-only queries that the actor answers. */
 export type MemoryQuestion =
   | { readonly ask: 'engram'; readonly id: string }
-  /** The next hundred after `after`. */
+  /** One page of up to a hundred items, starting after the key `after`. */
   | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
-  /** Who cannot be believed, or takes too much: at most a hundred. */
+  /** Up to a hundred problems with peers and authors, such as forks and exceeded quotas. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
-  /** The ids of a scope's memories that are not erased, withdrawn ones too. */
+  /** The ids of a scope's memories that are not erased, including withdrawn ones. */
   | { readonly ask: 'unerased'; readonly scope: string }
-  /** In a consensus group: where a proposal stands, and which memories were decided about a question. */
+  /** In a consensus group, a proposal's status (`standing`), or the memories decided for one fact (`chain`). */
   | { readonly ask: 'standing'; readonly id: string }
   | { readonly ask: 'chain'; readonly question: string }
   /** Snapshots that are being sent, received or merged. */
   | { readonly ask: 'transfers' }
-  /** What goes on by itself: readers do not know everything yet, or see what is being erased, or logs are being cut. */
+  /** Background work: `showing` while entries are being derived or erased, `cutting` during compaction, otherwise null. */
   | { readonly ask: 'busy' }
-  /** A checkpoint of this scope, or how it stands to one of elsewhere. O(memories): for who loads the records into a room of his own. */
+  /**
+   * Creates a checkpoint of the scope, or compares the scope with the checkpoint `of`. Takes O(memories) time, so use a separate
+   * instance of the actor.
+   */
   | { readonly ask: 'checkpoint'; readonly scope: string; readonly of?: Uint8Array };
 
 export type MemoryReply =
@@ -106,7 +119,7 @@ export type MemoryReply =
   | readonly FederationView[];
 
 const PAGE = 100;
-const MORE = 'more'; // a turn of its own for what others said: taking it in is enough for one
+const MORE = 'more'; // the timer that derives entries in turns of their own, since applying received operations fills a turn
 
 export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> {
   readonly name: string = memory.MEMORY_ROOM;
@@ -130,9 +143,9 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   readonly #keys: KeyPair;
   readonly #stored: RecordSource | undefined;
   readonly #deferred: DeferredEffects = new DeferredEffects();
-  /** By scope: records that the parts get when it is loaded, because they would load it. */
+  /** By scope, stored records that the parts get only once the scope is loaded, because handling them earlier would load it. */
   readonly #withheld: Map<string, StoredRecord[]> = new Map();
-  /** When the timer for more is set. */
+  /** When the `MORE` timer is due, or null if it is not set. */
   #due: Millis | null = null;
 
   constructor({
@@ -294,7 +307,10 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     return checkpoint === null ? 'forged' : compareCheckpoint(scope, checkpoint);
   }
 
-  /** What operations changed, whoever wrote them, reaches everybody who keeps a view of it. */
+  /**
+   * Ends a turn: stores the changed scopes, and notifies the parts of changed entries and conflicts. With `more`, also derives a
+   * batch of the backlog.
+   */
   #settle(turn: Turn, more: boolean): void {
     this.#deferred.drain(turn.out);
     const all = this.#scopes.flush(turn.now, turn.out, more);
@@ -321,14 +337,17 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   #goOn(now: Millis, out: Effects): void {
     const next = this.#scopes.next(now);
-    // What waits is not put off by what comes meanwhile.
+    // Never postpone a timer that is already set, or constant input would starve the backlog.
     if (next === null || (this.#due !== null && this.#due <= next)) return;
     this.#due = next;
     out.timer(MORE, next);
   }
 }
 
-/** Programs that speak as agents hear at an address of their host: by its own name an agent is found wherever it lives. */
+/**
+ * Sends messages for agents to `<host>/<agent>`, where this host's clients listen. A bare agent address could be routed to
+ * another host.
+ */
 function byHost(out: Effects, host: string): Effects {
   const at = ({ audience, ...draft }: Draft): Draft => ({
     ...draft,
@@ -337,13 +356,13 @@ function byHost(out: Effects, host: string): Effects {
   return { ...out, send: (draft) => out.send(at(draft as Draft)) };
 }
 
-/** The scope whose logs the parts need for this record, or null. */
+/** Returns the scope whose logs the parts need to handle this record, or null. */
 function scopeOf({ table, key }: StoredRecord): string | null {
   if (table === 'held') return key.slice(key.indexOf(' ') + 1);
   return table === 'scope' ? key : null;
 }
 
-/** Adds the memories that verdicts are about, so that weighing a verdict does not load their scope. */
+/** Adds the memories that verifications refer to, so that evaluating a verification does not load their scope. */
 function withClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
   const engrams = new Map(watched.map((each) => [each.id, each]));
   for (const { relation, object } of watched) {
@@ -359,7 +378,7 @@ function page<T>(all: Iterable<T>, after: string, keyOf: (each: T) => string): r
   return left.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)).slice(0, PAGE);
 }
 
-/** A room of another host speaks as `host:<realm>/<host>/<room>`; who holds a scope and who is answered is the host. */
+/** Shortens the source `host:<realm>/<host>/<actor>` to the host's address, because replicas and reply targets are hosts. */
 function fromHost(envelope: Envelope): Envelope {
   const host = /^host:[^/]+\/[^/]+(?=\/)/.exec(envelope.source);
   return host === null ? envelope : { ...envelope, source: host[0] };

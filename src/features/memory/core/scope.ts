@@ -1,8 +1,12 @@
 /**
- * One replica of one scope: the logs it holds and the state they fold to. Takes what others signed and refuses the rest as a value;
- * the same set of operations gives the same state on every replica, in whatever order and portions it came. An operation from the
- * future is held with all that follows it in its log, never refused. An author who signed two histories is frozen where they part.
- * Keeps no time, stores nothing and sends nothing: bytes to store and send are what `reconcile` makes of the logs.
+ * One replica of a memory scope: its signed operation logs, one per author and epoch, and the state that results from folding
+ * (applying) them. The same set of operations gives the same state on every replica, whatever their order and batching.
+ *
+ * Invalid input is rejected with a result value instead of an exception. An operation with a future timestamp is held back, with
+ * the rest of its log, until its time comes. If an author signed two histories of a log (a fork), the log is frozen where they
+ * diverge.
+ *
+ * This class has no timers, storage or transport. `reconcile.ts` encodes the logs for sending, and `durable.ts` for storage.
  */
 import { assert, equalBytes, hex } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
@@ -16,36 +20,40 @@ import { type LogName, OperationReader } from './operation.ts';
 import { scopeHash, type ScopeTerms, termsProblem } from './terms.ts';
 import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, viewOf } from './view.ts';
 
-export const LOGS_MAX = 1_000_000; // 30,000 agents for a month of daily restarts; sealed logs fold into checkpoints
-const DECLINED_MAX = 4096; // logs that are remembered as refused: whoever invents authors is not to fill memory
-const SETTLED_MAX = 128; // operations that are folded at once where a scope goes by steps: half a millisecond
-const CELLS = 8192; // 5,900 heads that moved: beyond that a frontier is as short
+export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
+const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors
+const SETTLED_MAX = 128; // operations applied per step in stepwise mode: about half a millisecond
+const CELLS = 8192; // decodes about 5,900 differing log heads; beyond that, listing all logs is as short
 
+/** An operation's id, which is the same on every replica. */
 export interface Dot extends LogName {
   readonly sequence: number;
 }
 
 export interface ScopeOptions {
   readonly crypto: Crypto;
-  /** The host's own: one for all its scopes. */
+  /** The host's clock, shared by all its scopes. */
   readonly clock: HybridClock;
-  /** Of the scope and its epoch, the same on all replicas and secret from others: digests are no signatures. */
+  /**
+   * Salts the sketches' digests. It must be the same on all replicas and otherwise secret, because the digests are not
+   * cryptographic.
+   */
   readonly salt: readonly [number, number];
-  /** Custom folds by the hash of their source. */
+  /** Custom merge functions, by the name that a field's kind gives. */
   readonly folds?: ReadonlyMap<string, CustomFold>;
-  /** Size of the sketches by which replicas compare; 1 where a scope has none. */
+  /** The size of the set-reconciliation sketches that replicas compare. Use 1 for a scope without replicas. */
   readonly cells?: number;
-  /** How many operations of a log count at most: who left keeps what others had by then. By default all. */
+  /** Returns how many operations of a log are valid, which is limited for a former member. By default all are. */
   readonly limit?: (name: LogName) => number;
-  /** Of a sealed scope; without them it is held and not read. */
+  /** The group keys of an encrypted scope. Without them, the scope can be replicated but not read. */
   readonly keys?: GroupKeys;
-  /** What one author may have here, over all of his epochs; by default anything. The same on every replica. */
+  /** The limit per author, across all its epochs. It must be the same on every replica. Unlimited by default. */
   readonly quota?: Quota;
-  /** What counts no longer is taken out of the state by `refold`, and much that counts at last by `release`; by default at once. */
+  /** If true, large amounts of work are left for calls to `refold` and `release`. By default they are done at once. */
   readonly stepwise?: boolean;
-  /** Random bits, drawn anew at each opening. They keep the epochs of a replica apart from those of its copies. */
+  /** Random bits, new each time the scope is opened. They keep a replica's epochs distinct from those of its copies. */
   readonly epochSeed?: number | undefined;
-  /** Whether this author may have a log here; asked once a log. By default everybody may. */
+  /** Whether to accept a new log from this author. By default all authors are accepted. */
   readonly admits?: (name: LogName) => boolean;
 }
 
@@ -54,18 +62,21 @@ export interface Quota {
   readonly bytes: number;
 }
 const EVERYTHING: Quota = { operations: Infinity, bytes: Infinity };
-const LOG_BYTES = 4096; // what an empty one takes in memory
-const SPARE = 1.25; // who stops writing at his quota can still erase and delete, and be heard
+const LOG_BYTES = 4096; // the RAM that an empty log takes
+const SPARE = 1.25; // peers accept this multiple of the quota, so that an author at its limit can still erase and delete
 
 export type Taken =
   | { readonly ok: true; readonly added: number; readonly forked: boolean }
   | { readonly ok: false; readonly reason: LogRefusal | 'not-admitted'; readonly log: LogName };
 
-/** Operations that are here and do not count yet. */
+/** Operations that were received but have not been applied yet. */
 export interface Held {
   readonly log: LogName;
   readonly count: number;
-  /** `early`: from a time to come; `withheld`: without the payload, and nobody who may do so erased it. */
+  /**
+   * `early` means that the timestamp is in the future. `withheld` means that a payload is missing although no authorized erasure
+   * covers it.
+   */
   readonly reason: 'early' | 'withheld';
 }
 
@@ -84,26 +95,26 @@ export class Scope {
   readonly logs: Log[] = [];
   readonly fold: Fold;
   readonly heads: RibltSketch;
-  /** Proofs of equivocation by log, of the earliest fork that is known. */
+  /** By log, the proof of its earliest known fork. */
   readonly forks: Map<Log, Uint8Array> = new Map();
   readonly options: ScopeOptions;
-  /** Null where the scope is not sealed. */
+  /** Null if the scope is not encrypted. */
   readonly keys: GroupKeys | null;
-  /** Logs of which there is more to store: `ScopeLogs` takes them out. */
+  /** Logs with data to store. `ScopeLogs` removes them as it saves. */
   readonly changed: Set<Log> = new Set();
-  /** Logs that are not taken, by the sixteen digits of their name, and why. */
+  /** Rejected logs, by tag, with the reason. */
   readonly declined: Map<string, { readonly log: LogName; readonly reason: 'quota' | 'not-admitted' }> = new Map();
-  /** How many erase operations came or were written since the scope was loaded. */
+  /** How many erase operations were received or written since the scope was loaded. */
   erasures = 0;
   readonly #erasers: ReadonlySet<string>;
   readonly #named: Map<string, Log> = new Map();
   readonly #tagged: Map<number, Log[]> = new Map();
   readonly #waiting: Map<Log, Held['reason']> = new Map();
-  /** By author, over all of his logs. */
+  /** Quota usage by author, across all its logs. */
   readonly #usage: Map<string, Usage> = new Map();
   readonly #operation = new OperationReader();
   #again: Generator<void, void> | null = null;
-  /** More is to be folded than was in one step. */
+  /** Whether the last step ran out of budget before all operations were applied. */
   #isSettling = false;
 
   constructor(terms: ScopeTerms, options: ScopeOptions) {
@@ -117,7 +128,7 @@ export class Scope {
     this.heads = new RibltSketch(options.cells ?? CELLS);
   }
 
-  /** Null where nothing of the record is live, or it is deleted. `wanted`: a mask of fields; what others say is not looked at. */
+  /** Reads a record. Returns null if it is deleted or has no live items. `wanted` is a bit mask of the fields to read. */
   read(record: LocalDot, wanted: number = EVERY_FIELD): RecordView | null {
     const live = this.fold.record(record);
     return live === null ? null : viewOf(liveItems(live, this.logs, wanted), this.terms, this.options.folds ?? new Map());
@@ -131,7 +142,7 @@ export class Scope {
     return { ...this.logs[Math.floor(local / DOT_LOG)]!.name, sequence: local % DOT_LOG };
   }
 
-  /** The replica's own number for a dot, or null where it does not know the log. */
+  /** Converts an operation id to this replica's numeric form, or returns null if the log is unknown. */
   localOf({ author, epoch, sequence }: Dot): LocalDot | null {
     const log = this.log({ author, epoch });
     return log === null ? null : dotOf(log.index, sequence);
@@ -141,12 +152,12 @@ export class Scope {
     return this.#named.get(keyOf(name)) ?? null;
   }
 
-  /** The log that ids name by these sixteen digits. */
+  /** Finds a log by its tag: the 16 hexadecimal digits with which memory ids begin. */
   logOf(tag: string): Log | null {
     return this.logsTagged(Number.parseInt(tag.slice(0, 8), 16) | 0).find((log) => log.tag === tag) ?? null;
   }
 
-  /** Logs whose eight bytes begin with these four; almost always one. */
+  /** Returns the logs whose eight-byte id starts with these four bytes. There is rarely more than one. */
   logsTagged(low: number): readonly Log[] {
     return this.#tagged.get(low) ?? [];
   }
@@ -155,14 +166,16 @@ export class Scope {
     return [...this.#waiting].map(([log, reason]) => ({ log: log.name, count: log.foldable - log.folded, reason }));
   }
 
-  /** Logs with operations from a time to come. */
+  /** Returns the logs with operations that are future-dated or wait for the next step. */
   early(): readonly Log[] {
     if (this.#waiting.size === 0) return [];
     return [...this.#waiting].flatMap(([log, reason]) => (reason === 'early' && log.folded < log.foldable ? [log] : []));
   }
 
-  /** Takes a part of a log, whole or not at all. What is known already is compared; a contradiction freezes the log. `stored`: this
-   *  replica had it already, whoever may write here by now. */
+  /**
+   * Verifies and applies a segment atomically. Operations that the replica already has are compared, and a mismatch freezes the
+   * log. `stored` means that the segment comes from trusted storage, which skips the admission and quota checks.
+   */
   take(segment: Segment, now: number, stored = false): Taken {
     const known = this.log(segment.name);
     const most = stored ? Infinity : this.#step;
@@ -188,14 +201,14 @@ export class Scope {
     if (!stored && this.isOver(log, SPARE)) return this.#decline(segment.name, 'quota');
     const appended = log.append(segment, overlap);
     if ('refused' in appended) {
-      this.#settle(now, most); // what overlapped may have brought words that were missing
+      this.#settle(now, most); // the overlap may have supplied missing payloads
       return refused(appended.refused);
     }
     this.declined.delete(log.tag);
     use(log.usage, segment.count - overlap, segment.bytes.length);
     if (known === null) this.#keep(log);
     for (const name of appended.names) {
-      // A name of 33 bytes makes a log of four thousand: who invents them pays for it.
+      // A 33-byte reference to an unknown log allocates about 4 kB, so it is charged to the author's quota.
       if (this.log(name) === null) log.usage.invented += 1;
       const { index } = this.ensure(name);
       const number = log.logs.push(index) - 1;
@@ -209,7 +222,7 @@ export class Scope {
     return { ok: true, added: segment.count - overlap, forked: false };
   }
 
-  /** Whether the author of a log has all that he may have, or so many times as much. */
+  /** Whether the log's author has used its quota, multiplied by `times`. */
   isOver({ usage }: Log, times = 1): boolean {
     const { quota = EVERYTHING } = this.options;
     const bytes = usage.bytes + usage.invented * LOG_BYTES;
@@ -222,7 +235,10 @@ export class Scope {
     return { ok: false, reason, log };
   }
 
-  /** Of a segment that begins where the log was cut: what follows the cut. What was cut is settled. */
+  /**
+   * Applies the part of a segment that lies after the log's compaction point, and ignores the rest. Returns null if it is
+   * malformed.
+   */
   #takeBehind(segment: Segment, log: Log, now: number, stored: boolean): Taken | null {
     const cut = log.base - segment.from;
     if (cut >= segment.count) return { ok: true, added: 0, forked: false };
@@ -232,7 +248,7 @@ export class Scope {
     return this.take({ ...segment, from: log.base, count: count - cut, bytes: bytes.subarray(offsets.at(-1)) }, now, stored);
   }
 
-  /** `limit` answers differently from now on. O(logs), and where something no longer counts, see `refold`. */
+  /** Applies new results of `options.limit`. Takes O(logs) time, and starts a refold if an applied operation became invalid. */
   relimit(now: number): void {
     let less = false;
     for (const log of this.logs) {
@@ -244,30 +260,31 @@ export class Scope {
     this.#settle(now);
   }
 
-  /** The state does not show all that counts, or shows what no longer does: `release` and `refold` go on. */
+  /** Whether the state is incomplete or includes invalid operations, so that `release` or `refold` has more to do. */
   get refolding(): boolean {
     return this.#again !== null || this.#isSettling;
   }
 
-  /** Looks at so many operations and records more. False where there was nothing to do. */
+  /** Continues a refold for this many operations or records. Returns false if none was in progress. */
   refold(steps: number): boolean {
     if (this.#again === null) return false;
     for (let left = steps; left > 0 && this.#again !== null; left--) if (this.#again.next().done === true) this.#again = null;
     return true;
   }
 
-  /** From the beginning of each log. */
+  /** Starts a refold, which rebuilds the state from the beginning of every log. */
   foldAgain(): void {
     this.#again = this.fold.again();
     this.fold.backlog?.noteAll([]);
     if (this.options.stepwise !== true) this.refold(Infinity);
   }
 
-  /** Takes a proof that an author signed two histories. False where it proves nothing that is not known. */
+  /** Verifies a fork proof and freezes the log. Returns false if the proof is invalid or adds nothing new. */
   takeFork(proof: Uint8Array, now: number): boolean {
     const claimed = claimedFork(proof);
     const known = this.log(claimed.name);
-    if (known !== null && known.frozenAt !== null && known.frozenAt <= Math.max(claimed.at, known.settled)) return false; // nothing new
+    // Already frozen at or before that point.
+    if (known !== null && known.frozenAt !== null && known.frozenAt <= Math.max(claimed.at, known.settled)) return false;
     const fork = checkFork(proof, this.hash, this.options.crypto);
     if (fork === null || (this.log(fork.name) === null && this.options.admits?.(fork.name) === false)) return false;
     this.#freeze(this.ensure(fork.name), fork.at, proof);
@@ -275,7 +292,7 @@ export class Scope {
     return true;
   }
 
-  /** Lets what was held count whose time has come. */
+  /** Applies held operations whose time has come. */
   release(now: number): void {
     this.#settle(now, this.#step);
   }
@@ -284,7 +301,7 @@ export class Scope {
     return this.options.stepwise === true ? SETTLED_MAX : Infinity;
   }
 
-  /** The log of this name, an empty one where there is none. For what was verified, or is one's own. */
+  /** Returns the log with this name, creating an empty one if needed. Use it only for local or verified names. */
   ensure(name: LogName): Log {
     const known = this.log(name);
     if (known !== null) return known;
@@ -301,7 +318,7 @@ export class Scope {
     return log;
   }
 
-  /** The sketch of heads shows the log as it can be sent now. */
+  /** Updates the log's element in the sketch of heads to match its signed length. */
   headMoved(log: Log): void {
     if (log.headKnown) this.heads.remove(log.headLow, log.headHigh);
     const { salt } = this.options;
@@ -309,7 +326,7 @@ export class Scope {
     const frozen = log.frozenAt !== null && signed >= log.frozenAt;
     log.headKnown = signed > 0 || log.frozenAt !== null;
     if (!log.headKnown) return;
-    // Two replicas that hold different branches of a frozen log have nothing to tell each other about it.
+    // A frozen log is identified by its fork position alone, so that replicas with different branches compare as equal.
     const what = frozen ? ~log.frozenAt! : signed === 0 ? 0 : log.highAt(signed - 1);
     log.headLow = log.low;
     log.headHigh = mixed(what ^ salt[0], mixed(signed === 0 || frozen ? log.high : log.lowAt(signed - 1), salt[1]));
@@ -327,12 +344,16 @@ export class Scope {
     else tagged.push(log);
   }
 
-  /** An erase unlocks what came stripped, even what its own log holds before it. */
+  /**
+   * Marks an erase operation's targets before it is applied. Otherwise a target that arrived without its payload would block its
+   * log, which may be the log with the erase.
+   */
   #foresee(log: Log, sequence: number): void {
     const operation = this.#operation;
     log.read(sequence, operation);
     const unlock = (target: Log, at: number): void => {
-      const counts = sequence < log.limit || equalBytes(log.name.author, target.name.author); // not after a revocation
+      // A revoked author can erase only its own operations.
+      const counts = sequence < log.limit || equalBytes(log.name.author, target.name.author);
       if (counts && this.mayErase(log.name.author, target.name.author)) target.erasing.add(at);
     };
     if (operation.creationMask !== 0) unlock(this.logs[log.logs[operation.recordLog]!]!, operation.recordSeq);
@@ -341,7 +362,9 @@ export class Scope {
     }
   }
 
-  /** Folds what may count, until nothing more does: an erase in one log may unlock another. */
+  /**
+   * Applies up to `most` waiting operations. It repeats while there is progress, because an erase in one log may unblock another.
+   */
   #settle(now: number, most = Infinity): void {
     let left = most;
     for (let moved = true; moved && left > 0;) {
@@ -358,10 +381,12 @@ export class Scope {
     this.#isSettling = left <= 0 && this.early().length > 0;
   }
 
+  /** Applies up to `most` operations of a log. Returns why it stopped, or null if none remain. */
   #advance(log: Log, now: number, most: number): Held['reason'] | null {
     const { clock } = this.options;
     const end = log.foldable;
-    const due = log.folded < end && clock.receive(log.stamp(end - 1), now) === 0; // stamps of a log grow
+    // A log's timestamps increase, so if the last one is due, all are.
+    const due = log.folded < end && clock.receive(log.stamp(end - 1), now) === 0;
     for (const until = log.folded + most; log.folded < end;) {
       const sequence = log.folded;
       if (sequence >= until) return 'early';
@@ -372,7 +397,10 @@ export class Scope {
     return null;
   }
 
-  /** The first sequence in which they differ, null where they agree. Payloads that are missing here are taken from there. */
+  /**
+   * Returns the first sequence number at which the segment and the log differ, null if they agree, or `bytes` if the segment is
+   * malformed. Also restores missing payloads from the segment.
+   */
   #compare(log: Log, segment: Segment, overlap: number): number | 'bytes' | null {
     const own = log.bytes.subarray(log.startOf(segment.from), log.startOf(segment.from + overlap));
     if (segment.stripped.length === 0 && equalBytes(own, segment.bytes.subarray(0, own.length))) {
