@@ -1,7 +1,12 @@
 /**
- * All scopes that this host holds: stored in the transaction of the input that changed them, and found again by the ids of their
- * engrams. A scope's logs are loaded and verified by the first call that returns it; `holderOf` and `toCreate` do without them.
- * One clock stamps what is written in any scope.
+ * The registry of all memory scopes on this host. It finds a scope by name or by a memory's id, and stores each change in the
+ * transaction of the input that caused it. One hybrid clock timestamps the writes in all scopes.
+ *
+ * A scope's operation logs are loaded and verified by the first call that returns it. Until then it is "lazy" (only its summary
+ * is in RAM) or "dormant" (only its name is). `holderOf` and `toCreate` work without loading it. The latter appends through a
+ * "tail", a small temporary replica (see `lazy-scope.ts`).
+ *
+ * An entry (`EngramRecord`) is the readable form of a memory, derived from its operations.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { memory as contract } from '../../../core/contracts/index.ts';
@@ -24,44 +29,45 @@ import { scopeHash, type ScopeTerms } from './terms.ts';
 import type { CustomFold } from './view.ts';
 import { Voices } from './voices.ts';
 
-export const AHEAD_MS_MAX = 5_000; // clocks of hosts agree within a second; what is further ahead is held, never refused
+export const AHEAD_MS_MAX = 5_000; // tolerated clock skew; operations dated further ahead are held back, never rejected
 
 const UNIVERSAL = 'universal';
-const PARTS_MAX = 1024; // of one scope
-const SHOWN_MAX = 16; // engrams that are derived in one turn: a millisecond where they are sealed
-const REFOLDED_MAX = 500; // operations: as long
+const PARTS_MAX = 1024; // partitions per scope
+const SHOWN_MAX = 16; // entries derived per turn: about a millisecond if they are encrypted
+const REFOLDED_MAX = 500; // operations refolded per turn: also about a millisecond
 const TAILS_MAX = 1024; // about 25 kB each, and every end user has a scope
 const TAG = /^[\da-f]{16}$/;
+/** How often to check whether future-dated operations have become due. */
 const EARLY_EVERY: Millis = 1000;
-/** By scope: what of its operations readers do not know yet. */
+/** By scope, the recovery mark that says which operations have not been derived into entries yet. */
 const UNSHOWN_TABLE = 'unshown';
 const GENERATION_TABLE = 'generation';
-/** Records under the scope as its hash names it, and under a host with the scope. */
+/** Tables whose keys start with the scope's hash. Those in `PAIRED` are keyed by host and scope name. */
 const KEYED: ReadonlySet<string> = new Set(['log', UNSHOWN_TABLE, GENERATION_TABLE]);
 const PAIRED: ReadonlySet<string> = new Set(['peer', 'held']);
-/** Relation of the lines of a control scope that give a key to a host. */
+/** The relation of the entries in a federation's control scope that deliver a group key to a host. */
 export const GROUP_KEY = 'federation:key';
 
 export interface ScopesOptions {
   readonly crypto: Crypto;
-  /** Signs what is written on this host. */
+  /** The key pair that signs this host's writes. */
   readonly keys: KeyPair;
-  /** Known to all replicas and to nobody else: whoever knows it can make sketches lie. */
+  /** Salts the sync sketches. Only replicas may know it, because it would let an attacker craft collisions. */
   readonly secret: Uint8Array;
   readonly boxes: KeyBoxes;
   /** See `ScopeOptions.epochSeed`. */
   readonly epochSeed?: number | undefined;
-  /** Agents that are known to live on this host. */
+  /** Agents that are known to run on this host. */
   readonly residents: readonly string[];
-  /** Keys of hosts that certify what is universal. */
+  /** Public keys of the hosts that certify universal memories. */
   readonly voters: readonly string[];
   readonly quota: Quota;
   readonly rules: Omit<ScopeRules, 'speaker'>;
-  /** Custom folds by their names. */
+  /** Custom merge functions by name. */
   readonly folds: ReadonlyMap<string, CustomFold>;
   /** Whether a scope may stay in the store until an operation needs it. */
   readonly isLazy: (name: string, settings: ScopeSettings) => boolean;
-  /** Takes the effects of loading a scope. */
+  /** Receives the effects of loading a scope, which can happen outside a turn. */
   readonly deferred: Pick<Effects, 'put' | 'measure'>;
   readonly onLoaded: (name: string, wasDormant: boolean) => void;
 }
@@ -70,49 +76,49 @@ type Out = Pick<Effects, 'put'>;
 
 interface Flushed extends Refreshed {
   readonly scope: EngramScope;
-  /** There is something that other replicas may not have. */
+  /** Whether the scope has new operations that other replicas may lack. */
   readonly moved: boolean;
-  /** A host that died has looked again at all that it had not shown. */
+  /** Whether the scope has just finished deriving its backlog after a crash or a snapshot merge. */
   readonly whole: boolean;
 }
 
 export class Scopes {
-  /** The time of the current input, at which a scope is loaded. */
+  /** The time of the current input. It is used when a scope is loaded on demand. */
   now: Millis = 0;
   readonly #options: ScopesOptions;
   readonly #own: string;
   readonly #open: Map<string, EngramScope> = new Map();
-  /** Scopes that are not loaded, and those of them that were appended to since the last `flush`. */
+  /** Scopes that are not loaded. `#appended` has those of them that were written since the last `flush`. */
   readonly #lazy: Map<string, LazyScope> = new Map();
   readonly #appended: Set<LazyScope> = new Set();
-  /** Those that may have a tail, the least recently written first. */
+  /** Lazy scopes that may have a tail, least recently written first. */
   readonly #tailed: Set<LazyScope> = new Set();
-  /** Not loaded since the opening. Their summaries are read when they are first used. */
+  /** User scopes that have not been loaded since startup. Their summaries are read on first use. */
   readonly #dormant: Set<string> = new Set();
-  /** What was appended to a scope just before it was loaded. */
+  /** Changes appended to a scope just before it was loaded, which the next `flush` reports. */
   readonly #unreported: Flushed[] = [];
-  /** As they are stored. */
+  /** The summaries as last stored. */
   readonly #summaries: Map<string, ScopeSummary> = new Map();
   readonly #watched: Watched = new Watched();
-  /** Agents and keys that `#voices` has been told of. */
+  /** Pairs of key and agent that have already been passed to `#voices`. */
   readonly #met: Set<string> = new Set();
   #stored: RecordSource;
   readonly #settings: Map<string, ScopeSettings> = new Map();
   readonly #shared: Set<string> = new Set();
-  /** By the scope that they are parts of. */
+  /** The names of each partitioned scope's partitions. */
   readonly #parts: Map<string, Set<string>> = new Map();
-  /** Names of scopes by their logs, as ids of engrams name them. */
+  /** Scope names by log tag, which is the prefix of a memory's id. */
   readonly #homes: Map<string, string> = new Map();
   readonly #dirty: Set<EngramScope> = new Set();
-  /** How often another replica took the place of a scope here; its logs are stored under keys that say it. */
+  /** By scope hash, how often a snapshot merge has replaced the scope. The number is part of the keys of its stored logs. */
   readonly #generations: Map<string, number> = new Map();
-  /** Of which this host had not shown everything when it died. */
+  /** Scopes that are still deriving their backlog after a crash or a snapshot merge. */
   readonly #restored: Set<EngramScope> = new Set();
-  /** Of which something was erased that readers may still see. */
+  /** Scopes with erased text that stale entries may still contain. */
   readonly #erased: Set<EngramScope> = new Set();
-  /** With operations whose time has not come. */
+  /** Scopes with operations that are future-dated or wait for the next step. */
   readonly #early: Set<EngramScope> = new Set();
-  /** Of sealed scopes. */
+  /** The group keys of encrypted scopes. */
   readonly #groupKeys: Map<string, GroupKeys> = new Map();
   readonly #voices: Voices;
   readonly #clock: HybridClock = new HybridClock(AHEAD_MS_MAX);
@@ -126,8 +132,9 @@ export class Scopes {
   }
 
   /**
-   * Takes the records of all tables but `log` and `engram`, which are read from `stored`. Loads only the scopes that are not lazy, have
-   * unfinished work or have no summary yet. Returns the watched memories.
+   * Restores the registry from the records of all tables except `log` and `engram`, which are read from `stored`. Loads only the
+   * scopes that cannot be lazy, have unfinished work or have no summary yet. Returns the watched memories, which the actor needs
+   * at startup.
    */
   load(records: Iterable<StoredRecord>, stored: RecordSource, cold: StoredScopes | null = null): readonly memory.EngramRecord[] {
     this.#stored = stored;
@@ -139,7 +146,7 @@ export class Scopes {
       else if (table === SUMMARY_TABLE) this.#summaries.set(key, value as unknown as ScopeSummary);
       else if (table === WATCHED_TABLE) this.#watched.load(key);
     }
-    // Version 1 had neither summaries nor the list of watched memories.
+    // Record version 1 had neither summaries nor the list of watched memories.
     const isListed = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
     const { deferred } = this.#options;
     const watched = isListed ? this.#watched.read(stored, deferred) : this.#watched.rebuild(stored, deferred);
@@ -162,7 +169,7 @@ export class Scopes {
     }
     if (cold?.stamp != null) this.#clock.receive(cold.stamp, this.now);
     for (const name of eager) this.#load(name);
-    this.#voices.moved = false; // what is stored was shown by all this
+    this.#voices.moved = false; // the stored entries already reflect these agents and keys
     return watched;
   }
 
@@ -170,17 +177,19 @@ export class Scopes {
     return !this.#lazy.has(name) && !this.#dormant.has(name);
   }
 
-  /** For periodic work. A scope that is not loaded has no peers to reach, no fork and no rejected log. */
+  /**
+   * Returns the names of the loaded scopes, for periodic work. The others have no peers to contact, no fork and no rejected log.
+   */
   loaded(): readonly string[] {
     return [...this.#settings.keys()].filter((name) => this.isLoaded(name));
   }
 
-  /** Signs what is written on this host. */
+  /** The key pair that signs this host's writes. */
   get keys(): KeyPair {
     return this.#options.keys;
   }
 
-  /** Whether this host can merge what several write in a field of this fold. */
+  /** Whether this host has the custom merge function with this name. */
   folds(name: string): boolean {
     return this.#options.folds.has(name);
   }
@@ -189,7 +198,7 @@ export class Scopes {
     return this.#settings.keys();
   }
 
-  /** The keys of a sealed scope, for all of its parts. */
+  /** Returns the group keys of an encrypted scope, which all its partitions share. */
   keysOf(name: string): GroupKeys {
     const whole = wholeOf(name);
     const known = this.#groupKeys.get(whole) ?? new GroupKeys(this.#options.crypto);
@@ -197,12 +206,12 @@ export class Scopes {
     return known;
   }
 
-  /** A line of a control scope that gives a key to somebody. Answers with the open scopes of which more can be read now. */
+  /** Processes a control entry that delivers a group key. Returns the loaded scopes in which it makes more payloads readable. */
   hearKey({ scope, text }: memory.EngramRecord): readonly string[] {
     const id = scope.slice('control/'.length);
     const boxed = readBoxed(text);
     if (boxed === null) return [];
-    for (const name of this.withParts(`collective/${id}`)) this.#load(name); // only its logs say which keys they need
+    for (const name of this.withParts(`collective/${id}`)) this.#load(name); // only the logs say which keys are needed
     const keys = this.keysOf(`collective/${id}`);
     keys.latest = Math.max(keys.latest, boxed.number);
     const key = this.#options.boxes.open(id, boxed);
@@ -211,12 +220,12 @@ export class Scopes {
       : [];
   }
 
-  /** Of federations: whoever is in one reads it beside his own. */
+  /** Returns the names of the scopes that belong to federations. */
   shared(): Iterable<string> {
     return this.#shared;
   }
 
-  /** The scope with its parts. */
+  /** Returns the scope's name, followed by those of its partitions. */
   withParts(name: string): readonly string[] {
     return [name, ...(this.#parts.get(name) ?? [])];
   }
@@ -226,7 +235,7 @@ export class Scopes {
   }
 
   configure(name: string, settings: ScopeSettings, now: Millis, out: Out): void {
-    for (const each of this.withParts(name)) this.#load(each); // under the settings that its records were derived with
+    for (const each of this.withParts(name)) this.#load(each); // load under the old settings, with which its entries were derived
     const before = this.settings(name);
     this.#keep(name, settings);
     out.put('scope', name, settings as unknown as Json);
@@ -237,19 +246,20 @@ export class Scopes {
     this.#dirty.add(scope);
   }
 
+  /** Returns a scope for reading, loading it if needed, or null if this host does not have it. */
   get(name: string): EngramScope | null {
     this.#load(name);
     const known = this.#open.get(name);
     const whole = wholeOf(name);
     if (known !== undefined || whole === name || !this.#settings.has(whole)) return known ?? null;
-    // Another host began a part of what both hold.
+    // Another host has started a new partition of a scope that both replicate.
     const parts = this.#parts.get(whole) ?? new Set();
     if (parts.size >= PARTS_MAX) return null;
     this.#parts.set(whole, parts.add(name));
     return this.#opened(name);
   }
 
-  /** To write into it: it is stored with what changes. */
+  /** Returns a scope for writing, creating it if needed. The next `flush` stores its changes. */
   use(name: string, out: Out): EngramScope {
     if (!this.#settings.has(name)) this.configure(name, ALONE, 0, out);
     const scope = this.#opened(name);
@@ -257,7 +267,7 @@ export class Scopes {
     return scope;
   }
 
-  /** Like `use`, but only to create this memory: the scope is not loaded if the memory does not depend on what it holds. */
+  /** Like `use`, but only to create this memory. The scope is not loaded unless the memory depends on others in it. */
   toCreate(name: string, draft: EngramDraft, out: Out): EngramScope {
     const { type, relation = null, sources = [] } = draft;
     if (this.#dependsOnOthers({ type, relation, sources })) return this.use(name, out);
@@ -274,12 +284,12 @@ export class Scopes {
     return lazy.tail((logs) => this.#make(name, null, logs));
   }
 
-  /** For a snapshot of this scope, beside the one that is read. */
+  /** Creates an empty next generation of the scope, into which a snapshot is merged while the current one stays in use. */
   arriving(name: string): EngramScope {
     return this.#make(name, (this.#generations.get(keyOf(this.#opened(name))) ?? 0) + 1);
   }
 
-  /** What arrived is the scope from now on. Answers with the one that it was, for `tidy`. */
+  /** Replaces a scope with its next generation. Returns the old one, which the caller passes to `tidy`. */
   replace(name: string, scope: EngramScope, { now, out }: { readonly now: Millis; readonly out: Out }): EngramScope {
     const before = this.#opened(name);
     const key = keyOf(scope);
@@ -287,19 +297,19 @@ export class Scopes {
     this.#generations.set(key, generation);
     out.put(GENERATION_TABLE, key, generation);
     this.#open.set(name, scope);
-    scope.scope.relimit(now); // somebody may have left since
+    scope.scope.relimit(now); // a member may have left during the merge
     this.#dirty.delete(before);
     this.#early.delete(before);
     this.#erased.delete(before);
     this.#restored.delete(before);
-    this.#restored.add(scope); // conflicts that the snapshot ended are closed once all of it is shown
+    this.#restored.add(scope); // conflicts that the snapshot resolved are closed once all entries are derived
     this.#dirty.add(scope);
     for (const log of scope.scope.logs) this.#heard(log, name);
     this.#summarize(scope, scope.scope.logs, out);
     return before;
   }
 
-  /** Takes back what was stored of a scope that was replaced, a record at a time. */
+  /** Cleans up after a replaced scope, one record per step: refreshes or deletes its entries, and deletes its stored logs. */
   *tidy(before: EngramScope, put: Out['put']): Generator<void, void> {
     const now = this.#opened(before.name);
     for (const record of before.scope.fold.records()) {
@@ -310,22 +320,24 @@ export class Scopes {
     yield* before.logs.forget((key) => put('log', key, null));
   }
 
-  /** The scope that holds this engram. */
+  /** Returns the scope of the memory with this id, loading it if needed, or null if it is unknown. */
   of(id: string): EngramScope | null {
     const name = this.#homeOf(id) ?? '';
     this.#load(name);
     return this.#open.get(name) ?? null;
   }
 
-  /** The name of the scope in which a committed memory can still be read, or null. Loads nothing. */
+  /** Returns the name of the scope in which a committed memory is still readable, or null. Loads no scope. */
   holderOf(id: string): string | null {
     const name = this.#homeOf(id);
     if (name === null) return null;
     return (this.#open.get(name)?.has(id) ?? this.#stored.get(contract.ENGRAM_TABLE, id) !== null) ? name : null;
   }
 
-  /** Signs and stores what was written or taken since the last call, and shows what was written here; with `more` also a portion of the
-   *  rest that readers do not know yet. */
+  /**
+   * Signs and stores the operations written or received since the last call, and derives the entries of local writes. With
+   * `more`, also derives a batch of the backlog.
+   */
   flush(now: Millis, out: Out, more: boolean): readonly Flushed[] {
     const all: Flushed[] = [];
     for (const lazy of this.#appended) {
@@ -342,7 +354,7 @@ export class Scopes {
     all.unshift(...this.#unreported.splice(0));
     const work = { left: more ? SHOWN_MAX : 0 };
     for (const scope of this.#early) {
-      if (!more && scope.scope.refolding) continue; // it came at once, and goes on in turns of its own
+      if (!more && scope.scope.refolding) continue; // a large batch arrived, which is applied in turns of its own
       scope.scope.release(now);
       this.#dirty.add(scope);
     }
@@ -353,7 +365,7 @@ export class Scopes {
       for (const log of scope.scope.changed) this.#heard(log, scope.name);
       if (more && scope.scope.refold(REFOLDED_MAX)) work.left = 0;
       const refreshed = scope.refresh(work);
-      // Once more when the last engram that had the words is gone: then the file is cleaned for good.
+      // Request a scrub of the store's files now, and again once the last entry with the erased text is gone.
       if (erased) this.#erased.add(scope);
       if (erased || (this.#erased.has(scope) && !scope.behind)) out.put(contract.ERASED_TABLE, keyOf(scope), scope.name);
       if (!scope.behind) this.#erased.delete(scope);
@@ -378,14 +390,14 @@ export class Scopes {
     return all;
   }
 
-  /** Readers do not know everything yet. */
+  /** Whether some changes are not visible to readers yet. */
   get behind(): boolean {
     return this.#dirty.size + this.#appended.size + this.#unreported.length > 0;
   }
 
-  /** When there is more to do for `flush`, whatever else happens. */
+  /** Returns when `flush` should run again even without input, or null if there is no need. */
   next(now: Millis): Millis | null {
-    if (this.behind) return now + 1; // somebody else comes first
+    if (this.behind) return now + 1; // let other inputs go first
     return this.#early.size > 0 ? now + EARLY_EVERY : null;
   }
 
@@ -411,15 +423,16 @@ export class Scopes {
     for (const engram of this.#engramsOf(scope, isReplaced)) {
       const { id, author, values } = engram;
       if (wholeOf(name) === UNIVERSAL) this.#voices.used(author);
-      // The others are as their records say.
+      // Only entries that depend on others, are contested or have an unconfirmed author are derived again. The rest stay as
+      // stored.
       if (!isReplaced && !this.#dependsOnOthers(engram) && values.length === 0 && !author.startsWith('key/')) continue;
       if (!scope.touch(id) && isReplaced) deferred.put(contract.ENGRAM_TABLE, id, null);
     }
-    // Only now, because reading the store may throw.
+    // Update the registry only now, because reading the store may throw.
     this.#lazy.delete(name);
     const wasDormant = this.#dormant.delete(name);
     this.#open.set(name, scope);
-    // What another generation of the scope left, or had not finished.
+    // Delete the logs of other generations: those of a replaced scope, or of an unfinished merge.
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
     if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
     for (const log of scope.scope.logs) this.#heard(log, name);
@@ -429,11 +442,14 @@ export class Scopes {
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#restored.add(scope);
     else scope.refresh();
-    if (isUnfinished) this.#dirty.add(scope); // what readers do not know yet they hear as always
+    if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
 
-  /** `isReplaced`: also those of logs that the scope no longer has, which takes a scan of all memories. */
+  /**
+   * Yields the scope's stored entries. With `isReplaced`, includes those of logs that the scope no longer has, which takes a scan
+   * of all memories.
+   */
   *#engramsOf(scope: EngramScope, isReplaced: boolean): Generator<memory.EngramRecord, void> {
     for (const prefix of isReplaced ? [''] : scope.scope.logs.map(({ tag }) => tag)) {
       for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE, prefix)) {
@@ -443,7 +459,7 @@ export class Scopes {
     }
   }
 
-  /** Whether what is shown of a memory depends on other memories of its scope. */
+  /** Whether a memory's entry depends on other memories of its scope. */
   #dependsOnOthers({
     type,
     relation,
@@ -484,7 +500,10 @@ export class Scopes {
     out.put(SUMMARY_TABLE, summary.scope, summary as unknown as Json);
   }
 
-  /** The scope of the log that an id names. A log without a readable memory takes one lookup for each scope that is not loaded. */
+  /**
+   * Returns the name of the scope that has the log in an id. If the log has no stored entry, this takes one lookup per unloaded
+   * scope.
+   */
   #homeOf(id: string): string | null {
     const tag = id.slice(0, 16);
     const known = this.#homes.get(tag);
@@ -511,7 +530,10 @@ export class Scopes {
     if (scope.startsWith('agent/')) this.#meet(wholeOf(scope), hex(author));
   }
 
-  /** A new host of an agent can change who is shown as the author of universal memories, so these are loaded first. */
+  /**
+   * Records that an agent writes with this key. That can change the displayed author of universal memories, so those are loaded
+   * first.
+   */
   #meet(agent: string, key: string): void {
     const pair = `${key} ${agent.slice(agent.indexOf('/') + 1)}`;
     if (this.#met.has(pair)) return;
@@ -535,7 +557,10 @@ export class Scopes {
     return known;
   }
 
-  /** `generation`: null for the one that is stored. `tail`: for a tail, the number of epochs that earlier tails have used. */
+  /**
+   * Creates an empty replica. A null `generation` means the stored one. For a tail, `tail` is the number of epochs that earlier
+   * tails used.
+   */
   #make(name: string, generation: number | null, tail?: number): EngramScope {
     const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
     const { sealed } = this.settings(name);
@@ -560,7 +585,7 @@ export class Scopes {
       },
     });
     assert(opened.ok, `cannot open a memory scope: ${opened.ok ? '' : opened.message}`);
-    const texts = new WeakMap<Uint8Array, string>(); // the same bytes with every operation of a log
+    const texts = new WeakMap<Uint8Array, string>(); // caches the hex form of a key, which all operations of a log share
     const speaker: ScopeRules['speaker'] = (key, named) => {
       const text = texts.get(key) ?? hex(key);
       texts.set(key, text);
@@ -573,7 +598,7 @@ export class Scopes {
   }
 }
 
-/** Which records of a host are about a scope, its parts included. `names`: scopes that the host has. */
+/** Returns a predicate that selects the stored records of a scope and its partitions. `names` lists the host's scopes. */
 export function recordsOf(scope: string, names: readonly string[], primitives: Crypto): (record: StoredRecord) => boolean {
   const parts = new Set(names.filter((each) => wholeOf(each) === scope));
   const keys = new Set([...parts].map((name) => hex(scopeHash(termsOf(name), primitives).subarray(0, 8))));
@@ -586,11 +611,11 @@ export function recordsOf(scope: string, names: readonly string[], primitives: C
 }
 
 function termsOf(name: string, sealed = false): ScopeTerms {
-  // What is taken back stays so: a concurrent edit would bring back half a memory, without its type or subject.
+  // Deletes win, because a concurrent edit would otherwise restore part of a memory, without its type or subject.
   return { name, fields: ENGRAM_FIELDS, deleteWins: true, sealed };
 }
 
-/** As records name it. */
+/** Returns the prefix of the scope's hash by which stored records identify it. */
 function keyOf({ scope }: EngramScope): string {
   return hex(scope.hash.subarray(0, 8));
 }

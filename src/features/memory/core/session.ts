@@ -1,25 +1,29 @@
 /**
- * What two replicas say to each other, from Hello to Pong, as messages of bytes for any transport that keeps them whole and in
- * order. A session is one side of one connection. It holds no operation, decides nothing about who may have which scope, and is
- * cut without loss: whoever comes again goes on from what the scope holds by then.
+ * One side of the sync protocol between two replicas of a memory, as binary messages for any transport that preserves message
+ * boundaries. A session stores no operations and makes no access decisions. It can be dropped at any time, because a new one
+ * continues from what the scopes contain.
  *
- *   A ── heads: a cell of their sketch ──▶ B     equal? B says `ack`, and that was all
- *   A ◀── more ─────────────────────────── B     until B knows in which logs they differ; with few logs a frontier is shorter
- *   A ◀── request: these, from there ───── B     with a credit: nothing comes that was not asked for
- *   A ── response, response, last ───────▶ B     what B misses, in pieces that are taken in a millisecond
- *   A ── request ────────────────────────▶ B     and now A knows what it misses itself
+ * Each scope is synced in an exchange. The replicas compare set-reconciliation sketches of their log heads, sent as a growing
+ * number of cells, or frontiers, which list the length of every log (see `reconcile.ts`).
+ *
+ *   A ── heads: one sketch cell ─────────▶ B     if equal, B sends `ack` and the exchange ends
+ *   A ◀── more ─────────────────────────── B     until B knows which logs differ; with few logs, B sends its frontier instead
+ *   A ◀── request: logs and positions ──── B     with a byte credit, for flow control
+ *   A ── response, response, last ───────▶ B     what B lacks, in pieces that take about a millisecond to apply
+ *   A ── request ────────────────────────▶ B     B's request has shown A what it lacks itself
  *   A ◀── response, last ───────────────── B
- *   A ── heads ──▶ B ── ack ──▶ A                equal: both know what came and went
+ *   A ── heads ──▶ B ── ack ──▶ A                equal: both sides report the result
  *
- * Now and then an `ack` brings a cell of the sketch of states. Where these differ, equal operations were folded to different
- * states. Who misses single payloads that somebody withheld asks for them; else the logs concerned are sent whole, and if the
- * states still differ it is said.
+ * Some `ack` messages also carry a cell of the sketch of record states, as an audit. If it differs, equal operations have
+ * produced different states. A side that lacks withheld payloads then requests them. Otherwise the affected logs are sent in
+ * full, and a remaining difference is reported.
  *
- * Sketches are salted with a shared secret, which an open memory cannot change. Peers whose salts differ send a hash of their
- * frontiers in place of a cell, request by frontier, and compare no states.
+ * Sketches are salted with a shared secret, which cannot change while a memory is open. Peers with different salts send a hash of
+ * their frontier instead of a cell, request by frontier, and skip the audit.
  *
- *   message   u8 type · scope: its number * 2, or number * 2 + 1 and its name the first time · the rest
- *             `unnamed` answers a number that is not known: the peer was started again, and names everything anew
+ *   message   u8 type · scope (its number * 2, or on first use number * 2 + 1 and its name) · body
+ *
+ * A peer that does not know a scope number, because it was restarted, replies `unnamed`. The sender then uses names again.
  */
 import { canonicalJson, concat, equalBytes, fromUtf8, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
@@ -40,91 +44,102 @@ import { FRAGMENT_BYTES, fragmentsOf, Reassembly } from './reconcile-fragments.t
 import type { Scope } from './scope.ts';
 
 const VERSION = 3;
-/** The three tiers. Without the first two nothing can be compared or sent. */
+/** Comparing heads, sending log suffixes and auditing states. The first two are required. */
 const CAPABILITIES = ['heads', 'suffix', 'states'];
+/** The message types that refer to a scope. */
 const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused', 'fragment'] as const;
-/** The place is the number on the wire, append only. */
+/** All message types. The index is the number on the wire, so this list is append only. */
 const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...ABOUT] as const;
 
-const CREDIT_BYTES = 131_072; // under way from one peer and scope: cut and sent in a millisecond
-const PIECE_BYTES = 12_288; // what is verified and folded in a millisecond
-const PIECE = { segments: 64, operations: 16_384 }; // a stored log of 64 KiB is one segment of up to 8,000 operations
-const REQUESTS_MAX = 8192; // of one exchange; a gigabyte
+const CREDIT_BYTES = 131_072; // bytes in flight per peer and scope; encoding them takes about a millisecond
+const PIECE_BYTES = 12_288; // verified and applied in about a millisecond
+// Limits per received piece; a stored log of 64 KiB is one segment of up to 8,000 operations.
+const PIECE = { segments: 64, operations: 16_384 };
+const REQUESTS_MAX = 8192; // per exchange, which allows a gigabyte
 const NAMES_MAX = 65_536;
-const NAME_BYTES_MAX = 512; // twice what the name of a scope may have: they are kept
+const NAME_BYTES_MAX = 512; // twice the longest scope name; bounded because names are kept in RAM
 const CELLS_FIRST = 16;
-const CELLS_DOUBLED = 512; // beyond it a step of a fifth wastes less than one more journey costs
+// The cell count doubles up to here, then grows by a fifth, where surplus cells cost more than a round trip.
+const CELLS_DOUBLED = 512;
 const FRONTIER_ENTRY_BYTES = 14;
-const STATE_CELLS = 1024; // tells of 700 records; beyond it all logs are looked at
-const AUDIT_EVERY = 8; // syncs
-const LOST: Millis = 10_000; // no answer for so long: something went missing on the way
-const ECHO_BYTES = 4; // of the heads that an `ack` is about: one that is late says nothing about what was written since
+const STATE_CELLS = 1024; // decodes about 700 differing records; with more, all logs are requested
+const AUDIT_EVERY = 8; // one in this many syncs audits the states
+const LOST: Millis = 10_000; // an exchange that is silent for this long has lost a message, and can be restarted
+const ECHO_BYTES = 4; // an `ack` echoes this much of the heads, so that a late one cannot confirm newer writes
+/**
+ * The flags of a response: it is the last piece, more data remains, the sender's own request follows, and the receiver lacks
+ * operations that the sender has compacted.
+ */
 const [LAST, MORE, IN_TURN, CUT] = [1, 2, 4, 8];
 
 export interface SyncResult {
   readonly scope: string;
-  /** clean: one side at most had something new; merged: both had. The others are no failure of the connection: see `detail`. */
+  /**
+   * `clean` means that at most one side had new operations, and `merged` that both had. The others are explained in `detail`, and
+   * are not connection failures.
+   */
   readonly outcome: 'clean' | 'merged' | 'refused' | 'unequal';
-  /** For people; empty where the two are equal. */
+  /** A human-readable explanation. Empty if the replicas are equal. */
   readonly detail: string;
-  /** Operations. */
+  /** The numbers of operations received and sent. */
   readonly received: number;
   readonly sent: number;
   readonly began: Millis;
-  /** Where they are equal: how long each log of the scope was then. */
+  /** If the replicas are equal, the length of each of the scope's logs at that time. */
   readonly lengths: Uint32Array;
-  /** The peer has compacted operations that this replica lacks. */
+  /** Whether the peer has compacted operations that this replica lacks. */
   readonly behind: boolean;
 }
 
+/** The result of handling a message. */
 export interface Heard {
-  /** To be sent, in this order. */
+  /** Messages to send, in this order. */
   readonly send: readonly Uint8Array[];
-  /** Scopes that hold operations that they did not hold before. */
+  /** Scopes that received new operations. */
   readonly changed: readonly string[];
   readonly results: readonly SyncResult[];
-  /** Of a ping that came back, ms. */
+  /** The round-trip time in milliseconds, if the message was a pong. */
   readonly roundTrip: Millis | null;
-  /** Why this is no message of the protocol: the connection is worth nothing. */
+  /** Describes a protocol violation, after which the session must be discarded. Otherwise null. */
   readonly broken: string | null;
 }
 
-/** What goes on about one scope until the two are equal. */
+/** The state of one scope's sync. */
 interface Exchange {
   readonly began: Millis;
-  /** When it began, or last transferred something. */
+  /** When the exchange began, or last transferred something. */
   heardAt: Millis;
   received: number;
   sent: number;
-  /** How the heads began that were shown last. */
+  /** The first bytes of the heads last sent, which the `ack` must echo. */
   head: Uint8Array | null;
-  /** The peer's heads, as far as they came. */
+  /** The cells of the peer's sketch received so far. */
   cells: Uint8Array;
-  /** How they began, and whether that is as it was the last time: nothing came there either. */
+  /** The peer's first cell. `still` is true if it is the same as last time, so the peer has made no progress either. */
   theirs: Uint8Array | null;
   still: boolean;
-  /** One's own, as they were when more of them were asked for: what follows has to fit. */
+  /** The local sketch as it was when the peer first asked for more cells. Later cells must come from the same state. */
   shown: Uint8Array | null;
-  /** Of the logs that the heads stand for. */
+  /** The log lengths that the compared heads represent. */
   lengths: Uint32Array;
-  /** Received before the last request: where nothing is added, there is nothing more to be had. */
+  /** The value of `received` at the last request. If the response adds nothing, `barren` is set. */
   before: number;
   requests: number;
   /** Requests whose last response has not arrived. */
   unanswered: number;
   barren: boolean;
   behind: boolean;
-  /** Logs that did not continue what is here: their whole is asked for once. */
+  /** A request for the whole of logs whose segments failed verification. It is sent only once (`askedWhole`). */
   whole: Uint8Array | null;
   askedWhole: boolean;
   audited: boolean;
-  /** States differ, and the peer asks for what it misses when this side has what it lacks. */
+  /** Whether the states differ and the peer gets its turn to request data once this side's request is answered. */
   turns: boolean;
-  /** Somebody wanted a sync while this one was under way. */
+  /** Whether another sync was requested during this one. */
   once: boolean;
-  /** Of a request that does not fit one message. */
+  /** Reassembles a request that does not fit in one message. */
   fragments: Reassembly | null;
-  /** For the logs behind a difference of states. */
+  /** The running search for the logs that cause a difference of states. */
   search: Generator<number, Uint8Array> | null;
 }
 
@@ -135,9 +150,9 @@ export class SyncSession {
   readonly #exchanges = new Map<string, Exchange>();
   readonly #numbers = new Map<string, number>();
   readonly #names: string[] = [];
-  /** Scopes of which this peer lacks the words that are missing here. */
+  /** Scopes whose missing payloads this peer could not supply. */
   readonly #wordless = new Set<string>();
-  /** The peer compares states too. */
+  /** Whether the peer supports state audits. */
   #audits = true;
   readonly #salt: string | null;
   #isSaltShared = true;
@@ -147,9 +162,13 @@ export class SyncSession {
   #results: SyncResult[] = [];
   #changed = new Set<string>();
 
-  /** `scopes` answers null for what is not here and for what this peer may not have: it cannot tell one from the other. `looks`: so many
-   *  records are looked at in one call, about; with a limit `searching` tells that there is more to do. `salt`: a fingerprint of
-   *  the secret that salts the sketches. */
+  /**
+   * `scopes` returns null both for an unknown scope and for one that this peer may not have, so the peer cannot tell them apart.
+   *
+   * - `ordered`: whether the transport is reliable and ordered. If not, every message names its scope in full.
+   * - `looks`: roughly how many records one call may examine. `searching` tells when work remains.
+   * - `salt`: a fingerprint of the secret that salts the sketches.
+   */
   constructor(
     scopes: (name: string) => Scope | null,
     {
@@ -164,19 +183,19 @@ export class SyncSession {
     this.#looks = looks;
   }
 
-  /** `search` has something to do. */
+  /** Whether `search` has work to do. */
   get searching(): boolean {
     return [...this.#exchanges.values()].some(({ search }) => search !== null);
   }
 
-  /** Goes on where a message asked for more than one call may do. */
+  /** Continues the state comparisons that exceeded the budget of one call. */
   search(now: Millis): Heard {
     this.#now = now;
     for (const [name, it] of this.#exchanges) if (it.search !== null) this.#look(name, it, it.search);
     return this.#heard(null, null);
   }
 
-  /** What the side that connects says first. */
+  /** Returns the first message of the connecting side. */
   hello(host: string): Uint8Array {
     return text('hello', { version: VERSION, host, capabilities: CAPABILITIES, ...this.#ownSalt() });
   }
@@ -189,8 +208,10 @@ export class SyncSession {
     });
   }
 
-  /** Compares a scope with the peer's and makes both equal. Where that is going on, it is done once more afterwards: then there is
-   *  nothing to send. */
+  /**
+   * Starts syncing a scope and returns the messages to send. If a sync is already running, returns none and repeats it
+   * afterwards.
+   */
   sync(name: string, now: Millis): readonly Uint8Array[] {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
@@ -205,12 +226,12 @@ export class SyncSession {
     return this.#taken();
   }
 
-  /** Another scope took the place of this one: what was said about it is worth nothing. */
+  /** Drops a scope's exchange, because the scope has been replaced. */
   forget(name: string): void {
     this.#exchanges.delete(name);
   }
 
-  /** Never throws, whatever the bytes. */
+  /** Handles a message from the peer. Never throws, whatever the bytes. */
   hear(bytes: Uint8Array, now: Millis): Heard {
     this.#now = now;
     const from = new ByteReader(bytes);
@@ -258,7 +279,7 @@ export class SyncSession {
     return null;
   }
 
-  /** The peer began anew and does not know our numbers: what was going on begins again, with names. */
+  /** Restarts all exchanges with full scope names, because the peer has restarted and lost the numbers. */
   #nameAgain(now: Millis): void {
     const begun = [...this.#exchanges.keys()];
     this.#numbers.clear();
@@ -277,7 +298,7 @@ export class SyncSession {
     }
     const it = known ?? newExchange(now);
     this.#exchanges.set(name, it);
-    // Only a transfer counts: a peer that keeps starting over must not keep a broken exchange alive.
+    // Only a transfer counts as progress, so that a peer that keeps restarting cannot keep a broken exchange alive.
     if (type === 'request' || type === 'response' || type === 'fragment') it.heardAt = now;
     switch (type) {
       case 'heads': {
@@ -324,7 +345,7 @@ export class SyncSession {
         it.turns = !it.audited && missing;
         if (lost !== null) this.#request(name, it, lost);
         else if (it.audited || missing) this.#look(name, it, compareStates(scope, cells));
-        else this.#showStates(name, scope); // here nothing is missing: the other one is to ask
+        else this.#showStates(name, scope); // nothing is missing here, so let the peer make the request
         it.audited = true;
         return null;
       }
@@ -343,7 +364,7 @@ export class SyncSession {
     }
   }
 
-  /** By the peer's heads: equal, or what to ask for, or not to be told yet. */
+  /** Compares the peer's heads with the local ones, and then acknowledges, requests operations or asks for more cells. */
   #compare(name: string, scope: Scope, it: Exchange): void {
     const compared = this.#isSaltShared ? compareHeads(scope, it.cells) : compareUnsalted(scope, it.cells);
     if ((compared.ok && compared.equal) || (it.barren && it.still))
@@ -402,8 +423,9 @@ export class SyncSession {
     if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
     const isDuplicated = it.unanswered > 1;
-    it.unanswered = 0; // not one less, because a response may have been lost
-    // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
+    it.unanswered = 0; // reset instead of decremented, because a response may have been lost
+    // Ignore the flag for whole-log and audit requests, which ask for operations that this side already has, and for a late
+    // response from an earlier exchange.
     it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
     if (it.whole !== null && !it.askedWhole) {
       it.askedWhole = true;
@@ -422,10 +444,11 @@ export class SyncSession {
       this.#showStates(name, scope);
       return null;
     }
-    // When both sides start at once, two requests ask for the same operations. Only the later one goes on.
+    // When both sides start at once, two requests ask for the same operations. Only the later one continues.
     if ((flags & MORE) !== 0 && isDuplicated) return null;
     if ((flags & MORE) !== 0 && !it.barren && it.cells.length > 0) this.#compare(name, scope, it);
-    else if ((flags & IN_TURN) === 0) this.#showHeads(name, scope, it); // else the peer does, when it has what it misses
+    // Otherwise the peer sends its heads once its own request is answered.
+    else if ((flags & IN_TURN) === 0) this.#showHeads(name, scope, it);
     return null;
   }
 
@@ -460,7 +483,7 @@ export class SyncSession {
     else this.#showStates(name, scope);
   }
 
-  /** What to ask for where single payloads are missing here that this peer may have. */
+  /** Returns a request for missing payloads that this peer may have, or null. */
   #lost(name: string, scope: Scope): Uint8Array | null {
     return this.#wordless.has(name) ? null : missingPayloads(scope);
   }
@@ -506,7 +529,8 @@ export class SyncSession {
   }
 
   #send(type: (typeof ABOUT)[number], name: string, rest?: (to: ByteWriter) => void): void {
-    // Where a message may be lost or late, a number could mean what it meant before its peer was started again.
+    // On an unordered transport, always send the name. A late message could otherwise use a number from before the peer's
+    // restart.
     const known = this.#ordered ? this.#numbers.get(name) : undefined;
     if (!this.#ordered) this.#numbers.clear();
     const number = known ?? this.#numbers.size;
@@ -545,7 +569,7 @@ export class SyncSession {
   }
 }
 
-/** As long as a cell. */
+/** Hashes the frontier to the length of one sketch cell. */
 function frontierHash(scope: Scope): Uint8Array {
   return scope.options.crypto.hash(frontier(scope)).slice(0, RIBLT_CELL_BYTES);
 }

@@ -1,9 +1,11 @@
 /**
- * One agent gives memories to another one: as they are, or with parts left out. What arrives is an offer; accepted, it is a memory of
- * the receiver's own that says whose word it is, with no more authority than he gives that word. Nothing is shared from a scope that
- * stays in a region. What is taken back or erased before the other one accepted it is offered no more; so each memory goes in a
- * message of its own, which this host forgets as long as nobody took it. An erasure also reaches accepted copies: its notice is
- * repeated until the recipient confirms it.
+ * The part of the memory actor that lets one agent share memories with another, optionally redacted. The recipient gets an offer.
+ * If it accepts, each memory becomes one of its own, which records the origin and has at most the authority that the recipient
+ * grants. Memories in a region-restricted scope cannot be shared.
+ *
+ * A memory that is withdrawn or erased before acceptance is removed from the offer. Each memory is therefore sent in its own
+ * message, which can be revoked while it is undelivered. An erasure also reaches accepted copies: its notice is repeated until
+ * the recipient confirms it.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../core/kernel/index.ts';
@@ -16,15 +18,16 @@ import type { Scopes } from './scopes.ts';
 import { unreachable } from './speech.ts';
 
 export const SHARE_TABLE = 'share';
-/** By memory and share: where a copy was sent. */
+/** By memory and share, where a copy was sent. */
 const GIVEN_TABLE = 'given';
+/** The prefix of the timers that repeat an erasure notice. */
 const GIVEN = 'given ';
 const OFFER_KEPT: Millis = 7 * 86_400_000;
-const NOTICE_EVERY: Millis = 12 * 3_600_000; // a message is on its way for a day at most
-/** Notices are shares with these names, which a host of an earlier release ignores. */
+const NOTICE_EVERY: Millis = 12 * 3_600_000; // a message expires after a day at most
+/** Erasure notices and confirmations are sent as shares with these ids, which hosts of earlier releases ignore. */
 const [ERASED, CONFIRMED] = ['erased', 'erasure-confirmed'];
-const OFFERS_MAX = 1024; // beyond it the sender is told to come again
-const OFFER_CHARS_MAX = 196_608; // below what a record holds
+const OFFERS_MAX = 1024; // beyond this, the sender is told to retry later
+const OFFER_CHARS_MAX = 196_608; // below the size limit of a record
 const TOO_LARGE = `the share exceeds ${OFFER_CHARS_MAX} characters: share fewer memories, or without their documents`;
 
 export type Offer = Data<typeof memory.SharedEvent>;
@@ -32,7 +35,7 @@ export type Offer = Data<typeof memory.SharedEvent>;
 type Given = Pick<Offer, 'share' | 'from' | 'with'> & {
   readonly id: string;
   readonly audience: string;
-  /** The end of the memory no longer withdraws the offer. */
+  /** If true, deleting the memory sends no withdrawal of the offer. */
   readonly isFinal?: boolean;
   /** When the notice of its erasure was last sent. */
   readonly noticeAt?: Millis;
@@ -48,7 +51,7 @@ export class Shares implements Part {
   readonly #engrams: Engrams;
   readonly #federations: Federations;
   readonly #offers: Map<string, Offer> = new Map();
-  /** By the memory that was copied. */
+  /** The sent copies, by the id of the original. */
   readonly #given: Map<string, Given[]> = new Map();
 
   constructor(scopes: Scopes, engrams: Engrams, federations: Federations) {
@@ -163,12 +166,12 @@ export class Shares implements Part {
       const { id, type } = engram;
       const one = { ...data, engrams: [engram] };
       out.send({ contract: memory.SharedEvent, data: one, audience, subject: share, idempotencyKey: `${share} ${id}` });
-      // The end of an instant memory is no reason to take it back.
+      // The expiry of an instant (short-lived) memory should not withdraw the offer.
       this.#store({ id, share, from: speaker.name, with: to, audience, isFinal: type === 'instant' }, heard);
     }
     out.audit({
       kind: 'decision',
-      // The ledger keeps for good what is written there: how many words were left out, never which.
+      // The ledger is permanent, so it records only how many words were redacted, never which.
       body: { memory: 'shared', ids: [...ids], with: to, by: speaker.name, redacted: { drop, personal, words: words.length } },
     });
     return { ok: true, id: share };
@@ -204,7 +207,8 @@ export class Shares implements Part {
       if (offer.from === from && offer.engrams.some(({ id }) => ids.includes(id))) this.#takeBack(key, ids, out);
     }
     for (const id of ids) this.#engrams.erasures.eraseAccepted(from, id, heard);
-    out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers'); // the write-ahead log may hold an offer that has expired
+    // Request a scrub, because the write-ahead log may still contain an expired offer.
+    out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers');
     out.send({ contract: memory.SharedEvent, data: notice(CONFIRMED, to, from, ids), audience: envelope.source, subject: from });
   }
 
@@ -223,7 +227,7 @@ export class Shares implements Part {
       this.#offers.set(key, { ...offer, engrams });
       out.put(SHARE_TABLE, key, { ...offer, engrams });
     }
-    out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers'); // so that the file is cleaned
+    out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers'); // request a scrub of the store's files
   }
 
   #accept({ share, from, trust, scope = 'agent' }: Data<typeof memory.AcceptShareIntent>, heard: Heard): memory.MemoryAnswer {

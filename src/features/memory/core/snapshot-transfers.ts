@@ -1,6 +1,7 @@
 /**
- * Sends snapshots to peers and fetches theirs. The receiver asks for one part after the other and asks again for a part that was lost.
- * It stores the parts as they come (`snapshot`), so that an interrupted transfer resumes, also after a restart.
+ * Sends snapshots of memory scopes to peers, and fetches and merges theirs. A replica needs a snapshot when a peer has compacted
+ * operations that it lacks. The receiver requests one part at a time, and retries a lost one. It stores the parts as they arrive,
+ * so that an interrupted transfer resumes, even after a restart.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -11,24 +12,24 @@ import type { Scopes } from './scopes.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 
 export const SNAPSHOT_TABLE = 'snapshot';
-const TICK: Millis = 2000; // also the shortest wait for a part
+const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
-const PATIENCE: Millis = 30_000; // for a silent peer, and before a refused snapshot is fetched again
+const PATIENCE: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
 const ATTEMPTS_MAX = 3; // the parts do not fit together if the peer compacted or erased between two of them
-const MERGE_STEP = 400; // operations that are folded in one turn, or what costs as much
+const MERGE_STEP = 400; // the work per turn, in units of one applied operation
 
-/** A snapshot on its way between this host and a peer. */
+/** A snapshot transfer between this host and a peer. */
 export interface Transfer {
   readonly peer: string;
   readonly scope: string;
   readonly phase: 'sending' | 'receiving' | 'merging';
-  /** Of the snapshot, so far. */
+  /** The bytes transferred so far. */
   readonly bytes: number;
-  /** Grows for as long as the transfer makes progress. */
+  /** A counter that increases while the transfer makes progress. */
   readonly steps: number;
 }
 
-/** Why a peer's snapshot was not taken, or not all of it. */
+/** Why a peer's snapshot was rejected, in whole or in part. `who` is the peer, and `what` describes the problem. */
 export interface Refusal {
   readonly kind: 'withheld' | 'over-quota' | 'forked';
   readonly scope: string;
@@ -41,8 +42,9 @@ export interface TransferListener {
   replaced(peer: string, scope: string, turn: Turn): void;
   /** A transfer no longer keeps the scope from being compacted. */
   released(scope: string, turn: Turn): void;
+  /** Reports bytes transferred. */
   carried(peer: string, direction: 'sent' | 'received', bytes: number, turn: Turn): void;
-  /** A whole snapshot that stands for so many operations was sent, or its merge added so many. */
+  /** Reports the operations that a fully sent snapshot represents, or that a merge added. */
   counted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void;
 }
 
@@ -60,14 +62,17 @@ interface Download {
   readonly peer: string;
   readonly parts: Uint8Array[];
   readonly attempt: number;
-  /** `Scope.erasures` when it began. The stored parts may hold what is erased later. */
+  /** `Scope.erasures` when the download began. If that changes, the stored parts may contain erased text. */
   readonly erasures: number;
   /** How many parts are in the store. */
   stored: number;
   resumed: boolean;
-  /** Null while it is paused. */
+  /**
+   * The outstanding request: when it was sent, when the peer last answered, and the retry timeout. Null while the download is
+   * paused.
+   */
   request: { askedAt: Millis; heardAt: Millis; wait: Millis } | null;
-  /** Once all parts are here. */
+  /** The running merge, once all parts have arrived. */
   merge: { readonly steps: Generator<number, void>; readonly turn: { at: Turn }; done: number } | null;
 }
 
@@ -85,13 +90,13 @@ export class SnapshotTransfers {
   readonly #listener: TransferListener;
   /** By peer and scope. */
   readonly #uploads: Map<string, Upload> = new Map();
-  /** By scope: one at a time. */
+  /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
-  /** By peer and scope: snapshots that did not make the two equal. */
+  /** By peer and scope, the last snapshot that was rejected or added nothing. */
   readonly #fruitless: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
   #ticking = false;
 
-  /** `timer`: the prefix of its timers. */
+  /** `timer` is the prefix of this object's timer keys. */
   constructor(timer: string, scopes: Scopes, quota: Quota, listener: TransferListener) {
     this.#timer = timer;
     this.#scopes = scopes;
@@ -99,7 +104,7 @@ export class SnapshotTransfers {
     this.#listener = listener;
   }
 
-  /** Takes a record of `SNAPSHOT_TABLE`. They come in the order of their keys. */
+  /** Restores a record of `SNAPSHOT_TABLE`. Records must be passed in key order. */
   load(value: Json): void {
     const { scope, peer, part, bytes } = value as unknown as StoredPart;
     const download = this.#downloads.get(scope) ?? this.#begin(peer, scope, 1);
@@ -133,13 +138,13 @@ export class SnapshotTransfers {
     return (this.#downloads.get(name)?.request ?? null) !== null;
   }
 
-  /** Whether the scope must not be compacted now, because its cuts are being read. */
+  /** Whether the scope must not be compacted now, because its compacted logs are being read. */
   pins(name: string): boolean {
     if ((this.#downloads.get(name)?.merge ?? null) !== null) return true;
     return [...this.#uploads.values()].some(({ scope, complete }) => scope === name && !complete);
   }
 
-  /** The peer has compacted operations that are missing here. */
+  /** Starts or resumes a download, because the peer has compacted operations that this replica lacks. */
   request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
     if (this.awaits(name) || now - (this.#fruitless.get(`${peer} ${name}`)?.at ?? -Infinity) < PATIENCE) return;
@@ -147,7 +152,7 @@ export class SnapshotTransfers {
     this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
   }
 
-  /** This host and the peer hold the same operations, so neither needs a snapshot. */
+  /** Called when this host and the peer have the same operations, so that neither needs a snapshot. */
   equal(peer: string, name: string, turn: Turn): void {
     this.#fruitless.delete(`${peer} ${name}`);
     if (this.#uploads.delete(`${peer} ${name}`)) this.#listener.released(name, turn);
@@ -155,13 +160,16 @@ export class SnapshotTransfers {
     if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
   }
 
-  /** The connection to the peer was opened or closed. The next sync asks for what is missing without waiting. */
+  /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
   reconnected(peer: string): void {
     for (const download of this.#downloads.values()) if (download.peer === peer && download.merge === null) pause(download);
     for (const [key, each] of this.#fruitless) if (key.startsWith(`${peer} `)) each.at = -Infinity;
   }
 
-  /** Operations came or were written. An erasure also removes the stored parts; a running transfer goes on without storing any. */
+  /**
+   * Called when the scope changes. After an erasure, it deletes the stored parts. A running download continues without storing
+   * any more.
+   */
   moved(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
     if (download === undefined || download.erasures === this.#erasuresOf(name)) return;
@@ -172,6 +180,7 @@ export class SnapshotTransfers {
     }
   }
 
+  /** Answers a peer's request for one part. */
   give({ scope: name, part }: Data<typeof memory.SnapshotIntent>, heard: Heard): null {
     const peer = heard.envelope.source;
     const scope = this.#mayHold(peer, name) ? this.#scopes.get(name)?.scope : undefined;
@@ -187,7 +196,7 @@ export class SnapshotTransfers {
     upload.askedAt = heard.now;
     upload.steps += 1;
     if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
-    const of = part + (last ? 1 : 2); // the number of parts is known only with the last one
+    const of = part + (last ? 1 : 2); // the total is known only at the last part, so claim one more until then
     const data = { scope: name, part, of, bytes: base64(bytes) };
     heard.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
     this.#listener.carried(peer, 'sent', bytes.length, heard);
@@ -202,6 +211,7 @@ export class SnapshotTransfers {
     return null;
   }
 
+  /** Handles a received part, and then requests the next one or starts the merge. */
   take({ scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>, heard: Heard): null {
     const { envelope, now, out } = heard;
     const peer = envelope.source;
@@ -245,7 +255,7 @@ export class SnapshotTransfers {
     for (const [name, download] of this.#downloads) {
       const { request, merge } = download;
       if (request === null) continue;
-      // During the merge, the request for a part beyond the end tells the peer that this host is still at work.
+      // During the merge, requesting a part beyond the end tells the peer that this host is still working.
       if (merge !== null) this.#ask(name, download, turn);
       else if (now - request.heardAt >= 2 * PATIENCE) pause(download);
       else if (now - request.askedAt >= request.wait) {
@@ -292,7 +302,7 @@ export class SnapshotTransfers {
     turn.out.timer(key, turn.now + 1);
   }
 
-  /** `turn.at` is the turn in which the current step runs. */
+  /** Merges a complete download and yields the cost of each step. `turn.at` is the turn in which the current step runs. */
   *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
     const { peer, parts, resumed, attempt } = download;
     const older = this.#scopes.get(name)!.scope;
@@ -327,7 +337,7 @@ export class SnapshotTransfers {
     if (erased) this.#scrub(name, turn.at); // in case the host stops before the end
     for (const _ of this.#scopes.tidy(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
     if (erased) {
-      while (next.behind) yield MERGE_STEP; // until readers have lost the erased memories too
+      while (next.behind) yield MERGE_STEP; // wait until the erased memories' entries are gone too
       this.#scrub(name, turn.at);
     }
     this.#downloads.delete(name);
@@ -337,7 +347,7 @@ export class SnapshotTransfers {
     this.#fruitless.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
   }
 
-  /** Ends a download whose parts are of no use. They may hold text that was erased since. */
+  /** Ends a download and deletes its stored parts, which may contain text that has since been erased. */
   #discard(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
     if (download !== undefined && download.stored > 0) {
@@ -365,7 +375,10 @@ export class SnapshotTransfers {
     return mayHold(peer, name, this.#scopes.settings(name)) === 'yes';
   }
 
-  /** The quota is per author. A row takes up to 32 bytes more than its operation, and an author may exceed the quota to erase. */
+  /**
+   * Returns the maximum size of a snapshot. The quota is per author. A compacted row takes up to 32 bytes more than its
+   * operation, and an author may exceed the quota to erase.
+   */
   #bytesMax(name: string): number {
     const { replicas, authors = [], members, former } = this.#scopes.settings(name);
     const writers = 1 + replicas.length + authors.length + (members?.length ?? 0) + former.length;

@@ -1,10 +1,10 @@
 /**
- * A snapshot is the compacted part of all logs of a scope. A replica needs one when it lacks operations that a peer has compacted. It
- * merges the snapshot with its own logs (`cut-merge`) into a new scope, which is built and stored beside the old one; the old one is
- * read and written until the new one replaces it.
+ * Encodes, decodes and merges snapshots. A snapshot contains the compacted prefixes of all logs of a memory scope. A replica
+ * needs one when it lacks operations that a peer has compacted. It merges the snapshot with its own logs (see `cut-merge.ts`)
+ * into a new scope, which is built and stored beside the old one. The old scope stays in use until the new one replaces it.
  *
- *   a snapshot   number of cut logs · each: its length in bytes, and the bytes (`cut`) · number of entries · each: 8 bytes, a number
- *   an entry     a log and its length, or a checksum of the cut logs and `CHECKSUM`
+ *   snapshot   number of compacted logs · each: byte length and bytes (see `cut.ts`) · number of entries · entries
+ *   entry      8 bytes and a number: a log's id and its length, or a checksum of the compacted logs and `CHECKSUM`
  */
 import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
 import { beginCut, type CutLog, cutOf, parseCut, writeCut } from './cut.ts';
@@ -16,16 +16,16 @@ import type { Scope } from './scope.ts';
 
 export const PART_BYTES = 65_536; // written and read in half a millisecond
 const PIECE_BYTES = 16_384;
-const CHECKSUM = 2 ** 40; // no log is so long
-/** What a step costs, in operations that are folded. */
+const CHECKSUM = 2 ** 40; // marks the checksum entry; no log is this long
+/** The costs of folding an operation, adding a log and storing a log, in units of one folded operation. */
 const [FOLDED, TAKEN, STORED] = [1, 200, 400];
 const NOTHING = new Uint8Array(0);
 
-/** Writes a snapshot as far as it is asked for. The scope must not be compacted meanwhile, or the checksum may not match. */
+/** Encodes a snapshot lazily, part by part. The scope must not be compacted meanwhile, or the checksum may not match. */
 export class Snapshot {
   readonly #scope: Scope;
   #pieces: Generator<Uint8Array, void>;
-  /** The bytes from `#offset` on that are written already. */
+  /** The bytes from `#offset` on that are already encoded. */
   #window: Uint8Array = NOTHING;
   #offset = 0;
 
@@ -50,7 +50,7 @@ export class Snapshot {
 }
 
 function* write(scope: Scope): Generator<Uint8Array, void> {
-  // The same order after a restart, so that a transfer can resume.
+  // Sort the logs, so that the order is the same after a restart and a transfer can resume.
   const cut = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
   let checksum: Uint8Array = new Uint8Array(8);
   yield numberBytes(cut.length);
@@ -73,8 +73,8 @@ function* write(scope: Scope): Generator<Uint8Array, void> {
 }
 
 /**
- * Null where the parts are not one whole snapshot. `resumed`: they came in more than one transfer, so that only the checksum shows that
- * they belong together; older peers send none. Yields what each step costs.
+ * Decodes a snapshot, or returns null if the parts do not form one. Yields the cost of each step. `resumed` means that the parts
+ * came from several transfers, which makes the checksum mandatory. Otherwise it may be absent, because older peers send none.
  */
 export function* readSnapshot(
   parts: readonly Uint8Array[],
@@ -101,17 +101,18 @@ export function* readSnapshot(
 }
 
 export interface Merged {
-  /** `unchanged`: the snapshot has nothing that is missing here. `forged`: it contradicts a signature. */
+  /** `unchanged` means that the snapshot adds nothing, and `forged` that it contradicts a signature. */
   readonly outcome: 'merged' | 'unchanged' | 'forged';
-  /** Logs of which the peer compacted another history than the one here. They stay as they are. */
+  /** Logs of which the peer compacted a different history. They are left unchanged. */
   readonly forked: readonly LogName[];
-  /** Whether the old scope, or the snapshot, holds a payload that may have been erased. */
+  /** Whether the old scope or the snapshot contains a payload that may have been erased. */
   readonly erased: boolean;
 }
 
 /**
- * Fills the empty scope `into` with the merge of `older` and a snapshot. `older` may be written between the steps, but not compacted.
- * If the outcome is `merged`, `into` lacks nothing at the moment of the return. `store` saves one changed log of `into`.
+ * Fills the empty scope `into` with the merge of `older` and a snapshot, and yields the cost of each step. `older` may be written
+ * between steps, but not compacted. If the outcome is `merged`, `into` is complete at the moment of return. `store` saves one
+ * changed log of `into`.
  */
 export function* mergeSnapshot(
   cuts: readonly CutLog[],
@@ -144,7 +145,7 @@ export function* mergeSnapshot(
     yield TAKEN;
   }
   for (into.foldAgain(); into.refold(1);) yield FOLDED;
-  // Until a whole pass finds nothing to do: whatever is written during a step is taken by the next pass.
+  // Repeat until a whole pass finds nothing to do, so that writes made between steps are copied too.
   for (let busy = true; busy;) {
     busy = false;
     for (const log of older.logs) {
@@ -167,7 +168,7 @@ function copySegments(log: Log, start: number, into: Scope, now: Millis): boolea
   return log.segments(start, PIECE_BYTES).every((segment) => into.take(segment, now, true).ok);
 }
 
-/** The cut logs whose operations the scope would take one by one: those of admitted authors, and those that such logs refer to. */
+/** Selects the compacted logs that the scope accepts: those of known or admitted authors, and those that such logs refer to. */
 function admitted(cuts: readonly CutLog[], scope: Scope): ReadonlySet<CutLog> {
   const keyOf = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
   const byName = new Map(cuts.map((cut) => [keyOf(cut.name), cut]));

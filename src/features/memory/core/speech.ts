@@ -1,7 +1,7 @@
 /**
- * What agents say to each other directly. A fact that is told becomes a memory of the listener, with the speaker as its origin; a
- * question waits until a time, and an answer that never comes is said to be none. Durable: the table `question`, which says who waits for
- * whom and keeps no word of what is said.
+ * The part of the memory actor that handles direct messages between agents: tell, ask and broadcast. A told fact becomes a memory
+ * of the recipient, with the sender as its origin. A question has a deadline, after which the asker gets a null answer. The
+ * durable `question` table records which agent waits for which, but no message text.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -13,10 +13,10 @@ import { speakerOf } from './access.ts';
 
 export const QUESTION_TABLE = 'question';
 const TIMEOUT: Millis = 30_000;
-const KEPT: Millis = 86_400_000; // that there was an answer, after it came: the same one may come again
+const KEPT: Millis = 86_400_000; // how long a finished question is remembered, so that a duplicate answer is recognized
 const QUESTIONS_MAX = 4096;
 
-/** Records of the table `question`, on the host of who asked. */
+/** A record of the `question` table, on the asker's host. */
 export interface Question {
   readonly from: string;
   readonly to: string;
@@ -99,7 +99,10 @@ export class Speech implements Part {
     return { ok: true };
   }
 
-  /** The listener's host: what was said becomes something he knows, attends to, or waited for. */
+  /**
+   * Handles a message on the recipient's host. An answer completes its question, a question becomes a short-lived `instant`
+   * memory, and anything else becomes a fact.
+   */
   #told({ from, to, text, question, until }: Data<typeof memory.ToldEvent>, heard: Heard): memory.MemoryAnswer {
     const { source } = heard.envelope;
     if (!this.#federations.speaksFor(source, from)) return no('denied', `${source} may not act for ${from}`);

@@ -1,9 +1,12 @@
-/** A dated value of a fact ends the earlier ones. This is derived, not recorded, so that all replicas agree and an erasure undoes it. */
+/**
+ * Derives when a fact stops being valid: a different value with a later `validFrom` ends the earlier ones. The end date is
+ * derived instead of stored, so that all replicas agree on it and erasing the later value undoes it.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import { isLocal } from './access.ts';
 import { tagsOf } from './engram.ts';
 
-/** A value of one fact that holds from a given time. */
+/** A value of a fact that is valid from a given time. It can end only values of the same `series`. */
 export interface Start {
   readonly from: number;
   readonly object: string | null;
@@ -16,7 +19,10 @@ export function startsOf(facts: readonly memory.EngramRecord[]): readonly Start[
   );
 }
 
-/** A fact without `validFrom` is known to have held when it was learned. One with its own `validTo` keeps it. */
+/**
+ * Returns the fact with `validTo` set just before the next different value starts. A fact without `validFrom` counts from when it
+ * was learned. One with its own `validTo` is unchanged.
+ */
 export function endedBy(starts: readonly Start[], fact: memory.EngramRecord): memory.EngramRecord {
   if (starts.length === 0 || fact.validTo !== null) return fact;
   const [since, series] = [fact.validFrom ?? fact.at, seriesOf(fact)];
@@ -24,7 +30,10 @@ export function endedBy(starts: readonly Start[], fact: memory.EngramRecord): me
   return later.length === 0 ? fact : { ...fact, validTo: Math.min(...later.map(({ from }) => from)) - 1 };
 }
 
-/** In a shared scope, another author's value is a conflict: nobody may end what others say by giving a later date. */
+/**
+ * Returns the key of the facts that can end each other: those with the same tags and, outside an instance scope, the same author.
+ * Another author's value is a conflict instead, so that a later date cannot override it.
+ */
 function seriesOf(fact: memory.EngramRecord): string {
   return (isLocal(fact.scope) ? '' : fact.author) + tagsOf(fact);
 }
