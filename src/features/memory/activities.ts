@@ -1,4 +1,7 @@
-/** What the activities of the room `memory` are on a machine: a search, the register that hosts share, DNS, and the user's own handler. */
+/**
+ * Implements the activities of the `memory` actor: searching, the user's conflict handler, DNS discovery and the coordination
+ * store.
+ */
 import { promises as dns } from 'node:dns';
 import { memory } from '../../core/contracts/index.ts';
 import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY, type RegisterRequest } from './core/index.ts';
@@ -7,7 +10,7 @@ import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.
 import { type MemoryIndex, recall, type Rerank, type Similar } from './io/index.ts';
 import type { MergeFunction } from './merge-functions.ts';
 
-/** Of a domain one line for each host where federations are led: `skein-host=host:<realm>/<id>`. */
+/** A domain has one TXT record for each host that leads federations: `skein-host=host:<realm>/<id>`. */
 const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 
 export interface MemoryNeeds {
@@ -15,7 +18,7 @@ export interface MemoryNeeds {
   readonly similar?: Similar | undefined;
   readonly rerank?: Rerank | undefined;
   readonly onConflict?: MergeFunction | undefined;
-  /** Of the hosts of this home, once this one is among them; null: it is alone. */
+  /** Resolves to the shared coordination store once this host has joined it, or to null if the host runs alone. */
   readonly register: () => Promise<Register | null>;
 }
 
@@ -43,7 +46,7 @@ export function memoryTable({ index, similar, rerank, onConflict, register }: Me
   };
 }
 
-/** Why this coordination store cannot decide for a Raft group, or null. */
+/** Returns why this coordination store cannot serve as a Raft group's engine, or null if it can. */
 export function engineProblem(store: Register | null, quorum: number): string | null {
   if (store === null || !('replicas' in store) || typeof store.replicas !== 'number') return 'raft needs a JetStream cluster';
   if (store.replicas >= quorum) return null;

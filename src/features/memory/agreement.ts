@@ -1,4 +1,6 @@
-/** Proposes a memory to the consensus group, and waits for the outcome. */
+/**
+ * The client side of consensus: proposes a universal memory to the consensus group, and polls the memory actor for the outcome.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules } from '../../core/kernel/index.ts';
@@ -12,7 +14,7 @@ import type { MemoryRequests } from './requests.ts';
 import type { MemoryHost } from './shared/link.ts';
 
 const CONSENSUS_MS = 10_000;
-export const CONSENSUS_MS_MAX = 300_000; // below the time for which another process waits for a command
+export const CONSENSUS_MS_MAX = 300_000; // below the timeout of a command that another process forwards to this one
 const SPREAD_MS = 500;
 const POLL_MS = 2;
 const POLL_MS_MAX = 50;
@@ -53,7 +55,7 @@ export class Proposals {
     if (disconnected !== null) throw new MemoryRefused('invalid', `nothing was proposed: ${disconnected}`);
     if (replaces !== undefined) await this.#checkReplaced(said, replaces);
     const request = { ...said, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
-    // Not `learn`: a write level would wait first, and its failure would hide the proposal's id.
+    // Bypass `learn`, which would first wait for the write's consistency level. A failure there would hide the proposal's id.
     const answer = await this.#parts.requests.say(memory.LearnIntent, request, agent, idempotencyKey);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     return answer.id!;
@@ -80,7 +82,7 @@ export class Proposals {
     /* oxlint-enable no-await-in-loop */
   }
 
-  /** Gives the other signers the signatures, in case this member closes next. One that has just failed gets them later. */
+  /** Syncs the signatures to the other signers, in case this member closes next. A signer that is down gets them later. */
   async #spread(signers: readonly string[]): Promise<void> {
     const { host, requests } = this.#parts;
     const sync = (peer: string): Promise<unknown> =>
@@ -145,7 +147,7 @@ export class Proposals {
   }
 }
 
-/** The error for a proposal that is not agreed. */
+/** Builds the error for a proposal that is not agreed. */
 export function notAgreed(agreement: Agreement): MemoryRefused {
   return new MemoryRefused(agreement.status === 'lost' ? 'denied' : 'unavailable', agreement.detail, agreement);
 }

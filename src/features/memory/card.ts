@@ -1,10 +1,12 @@
 /**
- * How memories that cannot reach each other are introduced: a card is one word with who speaks where and by which public keys. It is
- * no secret; who hands it over vouches that it came unchanged.
+ * Formats and parses cards. A card is a single token with an agent's name, its host's address and that host's public keys, which
+ * introduces two memories that cannot connect directly. It is not secret, but must be passed over a channel that prevents
+ * tampering.
  */
 import type { memory } from '../../core/contracts/index.ts';
 import { hex } from '../../core/kernel/index.ts';
 
+/** `key` is the host's signing key and `box` its encryption key, both in hexadecimal. */
 export type Card = Required<Pick<memory.FederationMember, 'agent' | 'host' | 'key' | 'box'>>;
 
 const FORM = /^(agent:[^\s/@]+\/[^\s@]+)@(host:[^\s/@]+\/[0-9a-f]{12})\+([\w-]{43})([\w-]{43})$/;

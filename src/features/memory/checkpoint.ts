@@ -1,6 +1,7 @@
 /**
- * A signed statement of what a memory holds, as one word, for who wants to know whether another place holds the same, or held it when
- * the word was given. Made from what is committed: nobody waits for it, and the memory may be open meanwhile.
+ * Creates and compares checkpoints. A checkpoint is a signed digest of a scope's content, encoded as one token, which shows
+ * whether another replica has the same content. It is computed from the committed records in a separate actor instance, so the
+ * memory can stay open and is not blocked.
  */
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { MemoryRoom } from './core/index.ts';
@@ -10,10 +11,13 @@ import { committedRecords } from './maintenance.ts';
 import { memoryIdentity } from './keys.ts';
 import type { MemoryOptions } from './options.ts';
 
-/** other-frontier: one of the two knows operations that the other one does not. */
+/**
+ * `other-frontier` means that one replica has operations that the other lacks, and `other-state` that equal operations gave
+ * different states. `forged` means that the checkpoint is invalid.
+ */
 export type Compared = 'same' | 'other-state' | 'other-frontier' | 'forged';
 
-/** Null where there is no such scope. */
+/** Returns the scope's checkpoint, or null if there is no such scope. */
 export async function memoryCheckpoint(plan: MemoryOptions, scope: string): Promise<string | null> {
   const made = (await loaded(plan)).query({ ask: 'checkpoint', scope });
   return made instanceof Uint8Array ? Buffer.from(made).toString('base64url') : null;
@@ -36,7 +40,7 @@ async function loaded(plan: MemoryOptions): Promise<MemoryRoom> {
   }));
   const place = ({ table, key }: { readonly table: string; readonly key: string }): string => canonicalJson([table, key]);
   records.sort((a, b) => (place(a) < place(b) ? -1 : 1));
-  const nothing = (): void => {}; // it is looked at, and nothing follows from it
+  const nothing = (): void => {}; // this instance is read-only, so discard its effects
   const effects = { put: nothing, send: nothing, timer: nothing, perform: nothing, cancel: nothing } satisfies Partial<Effects>;
   room.load(records, Date.now(), { ...effects, answer: nothing, audit: nothing, bury: nothing, measure: nothing });
   return room;

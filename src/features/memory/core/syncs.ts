@@ -1,7 +1,9 @@
 /**
- * Keeps the scopes of this host equal to those of its peers: soon after something changed, and every so often in case a message
- * was lost. One session for each peer, which gets to see exactly the scopes that it may hold. Durable: who holds a scope (`scope`)
- * and how the last sync with each peer ended (`peer`). Soft: the sessions; a cut one begins again.
+ * The part of the memory actor that syncs this host's scopes with its peers: shortly after a change, and periodically in case a
+ * message was lost. Each peer has one `SyncSession`, which sees only the scopes that the peer may replicate.
+ *
+ * The scopes' replica lists and the last sync result for each peer are durable. Sessions are not, and an interrupted one starts
+ * again.
  */
 import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -19,10 +21,10 @@ import { type Heard as SessionHeard, type SyncResult, SyncSession } from './sess
 
 export const PEER_TABLE = 'peer';
 const SEARCH = 'sync/search/';
-const SOON: Millis = 50; // what is written together goes together
-const BEGUN_MAX = 32; // syncs that are begun, or scopes that are looked at, in one turn
-const LOOKS = 5000; // records in one turn: a quarter of a millisecond
-const MESSAGE_BYTES_MAX = 196_608; // in base 64 what a string of a message may hold
+const SOON: Millis = 50; // the delay after a change, so that a burst of writes is synced together
+const BEGUN_MAX = 32; // syncs started, or scopes examined, per turn
+const LOOKS = 5000; // records compared per turn: about a quarter of a millisecond
+const MESSAGE_BYTES_MAX = 196_608; // in base64, this is the longest string that a message may contain
 const HEALTH = 'sync/health';
 const HEALTH_LEVELS = { healthy: 0, degraded: 1, unhealthy: 2 } as const;
 
@@ -37,29 +39,35 @@ export class Syncs implements Part {
   readonly #primaries: Primaries | null;
   readonly #sessions = new Map<string, SyncSession>();
   readonly #peers = new Map<string, PeerState>();
-  /** Scopes that changed since the last look. */
+  /** Scopes that are due for a sync. */
   readonly #moved = new Set<string>();
-  /** The one that was looked at last, and who of its peers still waits. */
+  /** The scope whose syncs are being started, and its remaining peers. */
   #meets: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
-  /** By peer and scope: who wants to hear how it ends; `next`: the one after that which is under way, which may not hold all. */
+  /**
+   * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` means that a sync was already running
+   * and may miss recent writes, so the result of the following one is reported.
+   */
   readonly #asked = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
-  /** By peer and scope: who asked for what does not leave its region, and whether that was written down. */
+  /** By peer and scope, requests that a region restriction denied, and whether each was recorded in the ledger. */
   readonly #elsewhere: Map<string, boolean> = new Map();
-  /** A timer lets all hosts meet every so often. */
+  /** Whether the timer for periodic syncs has been started. */
   #meeting = false;
-  /** Hears how every sync ended. */
+  /** Called with the result of every sync. */
   ended: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
-  /** Called when a stream to this peer was opened or closed: whatever was in flight is lost. */
+  /** Called when a stream to this peer opens or closes, which loses any messages in flight. */
   reconnected: (peer: string) => void = () => {};
   /** Peers that are reached over streams. */
   readonly #onDemand: Set<string> = new Set();
-  /** By peer: bytes that are not yet part of a stored state. */
+  /** By peer, byte counts that have not been added to a `PeerState` yet. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
-  /** By peer and scope: operations of snapshots that are not yet part of a result. */
+  /** By peer and scope, operations transferred in snapshots that have not been added to a result yet. */
   readonly #compacted: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
-  /** `primaries`: of hosts that share a register. `salt`: a fingerprint of the secret that salts the sketches. */
+  /**
+   * `primaries` is set if the hosts share a coordination store. `salt` is a fingerprint of the secret that salts the sync
+   * sketches.
+   */
   constructor(
     scopes: Scopes,
     host: string,
@@ -92,7 +100,7 @@ export class Syncs implements Part {
       this.#peers.set(key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
       out.timer(HEALTH, now);
-    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
+    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // catch up on what peers wrote while this host was down
   }
 
   timer(key: string, turn: Turn): void {
@@ -122,7 +130,7 @@ export class Syncs implements Part {
     turn.out.timer(`${this.name}/moved`, turn.now + 1);
   }
 
-  /** Something new stands in this scope, whoever wrote it. */
+  /** Schedules a sync because the scope has new operations, written locally or received. */
   moved({ name }: EngramScope, { out, now }: Turn): void {
     if (this.peersOf(name).length === 0) return;
     if (!this.#meeting) out.timer(`${this.name}/all`, now + this.#interval);
@@ -159,7 +167,10 @@ export class Syncs implements Part {
     out.timer(HEALTH, now + this.#interval);
   }
 
-  /** The session starts over with each stream. Syncs that somebody still waits for when it closes have failed. */
+  /**
+   * Handles a stream that opened or closed. Each stream gets a new session. Requested syncs that are unfinished at the close are
+   * reported as failed.
+   */
   #connection(peer: string | undefined, state: 'opened' | 'closed', heard: Heard): memory.MemoryAnswer {
     const { speaker, now } = heard;
     if (!speaker.operator) return no('denied', `${speaker.name} may not report a connection: only an operator may`);
@@ -173,12 +184,12 @@ export class Syncs implements Part {
       const nothing = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
       this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...nothing }, heard);
     }
-    if (state === 'opened') this.#session(peer, heard); // its greeting also tells the stream this host's time
+    if (state === 'opened') this.#session(peer, heard); // the session's greeting also gives the stream this host's time
     this.reconnected(peer);
     return { ok: true };
   }
 
-  /** What is not said stays as it was. */
+  /** Sets a scope's replicas and placement. Settings that the request omits keep their values. */
   #replicate({ scope, replicas, strategy, ...said }: memory.Replicate, heard: Heard): memory.MemoryAnswer {
     const { speaker, out, now } = heard;
     const name = wholeName(scope, speaker);
@@ -207,7 +218,7 @@ export class Syncs implements Part {
     return { ok: true, scope: name };
   }
 
-  /** It was said how the hosts of this scope share it. */
+  /** Called after a scope's placement settings change. Starts the election of a primary if the scope needs one. */
   placed(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
     if (this.#scopes.settings(name).primary) this.#primaries?.watch(name, now, out);
   }
@@ -267,13 +278,13 @@ export class Syncs implements Part {
     }
   }
 
-  /** The scope was begun anew from what this peer gave. */
+  /** Drops the scope's running exchanges and syncs it with this peer, after a snapshot merge has replaced the scope. */
   beginAgain(peer: string, scope: string, turn: Turn): void {
     for (const session of this.#sessions.values()) session.forget(scope);
     this.begin(peer, scope, turn);
   }
 
-  /** False where the two are at it already; then they do it once more. */
+  /** Starts a sync with a peer. Returns false if one is already running, in which case it is repeated afterwards. */
   begin(peer: string, scope: string, turn: Turn): boolean {
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
@@ -291,7 +302,7 @@ export class Syncs implements Part {
 
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
-      if (bytes.length > MESSAGE_BYTES_MAX) continue; // one memory as large is refused when it is learned
+      if (bytes.length > MESSAGE_BYTES_MAX) continue; // a single memory this large is rejected when it is learned
       this.count(peer, 'sent', bytes.length, out);
       out.send({
         contract: memorySync.SessionEvent,
@@ -323,7 +334,7 @@ export class Syncs implements Part {
     this.ended(peer, result, turn);
   }
 
-  /** Stores and measures how a sync ended, and answers those who asked for it. */
+  /** Stores a sync's result, updates the metrics, and replies to the callers that requested it. */
   #record(peer: string, result: SyncResult, turn: Turn): void {
     const { scope, outcome, detail, began } = result;
     const { out, now } = turn;
@@ -354,7 +365,7 @@ export class Syncs implements Part {
     };
     this.#peers.set(key, state);
     const asked = this.#asked.get(key);
-    // That nothing happened again is not worth a commit.
+    // Skip the write for a periodic sync that changed nothing.
     if (asked !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome)
       out.put(PEER_TABLE, key, state as unknown as Json);
     out.measure('skein_memory_syncs_total', 1);
@@ -378,13 +389,13 @@ export class Syncs implements Part {
     for (const audience of asked.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
   }
 
-  /** How long nothing shows that this peer has what is here. */
+  /** Returns the time since this peer was last known to be in sync. */
   silence(peer: string, scope: string, now: Millis): Millis {
     const { equalAt = 0, since = now } = this.#peers.get(`${peer} ${scope}`) ?? {};
     return now - Math.max(equalAt, since);
   }
 
-  /** Hosts that hold a scope beside this one. */
+  /** Returns the other hosts that replicate a scope. */
   peersOf(name: string): readonly string[] {
     const settings = this.#scopes.settings(name);
     const all = holdersOf(name, settings).filter((host) => host !== this.#host);
@@ -394,8 +405,10 @@ export class Syncs implements Part {
       .filter((host) => host !== this.#host);
   }
 
-  /** Where a scope with a primary is written now: where the register says, null as long as it does not; without one on the first of its
-   *  hosts that was heard lately. */
+  /**
+   * Returns a scope's primary. With a coordination store, that is the elected host, or null until it is known. Without one, it is
+   * the top-ranked host that was recently in sync.
+   */
   writerOf(name: string, now: Millis): string | null {
     if (this.#primaries !== null) return this.#primaries.writerOf(name, now);
     const here = (host: string): boolean =>

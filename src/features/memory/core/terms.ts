@@ -1,15 +1,20 @@
-/** What all replicas of a scope agree on before the first operation: what its fields are and how concurrent writes of each meet. */
+/**
+ * The definition ("terms") of a memory scope, which all replicas must share from the start: its fields, and how concurrent writes
+ * to each are merged.
+ */
 import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { FIELDS_MAX } from './operation.ts';
 
 /**
- * lww      the latest of the concurrent writes is shown, the others stay readable
- * mvr      all of them are shown; two different values make it contested
- * aw-set   a concurrent add survives a remove
- * rw-set   a concurrent remove survives an add: for permissions and deny lists
- * counter  the sum of what every author counted
- * custom   a fold over the live writes, named by the hash of its source; where it is not known, as mvr
+ * The CRDT type of a field.
+ *
+ * - `lww`: last writer wins. The other concurrent values stay readable.
+ * - `mvr`: multi-value register. All concurrent values are shown, and different ones make the field contested.
+ * - `aw-set`: add-wins set. An add survives a concurrent remove.
+ * - `rw-set`: remove-wins set, for permissions and deny lists.
+ * - `counter`: the sum of all authors' counts.
+ * - `custom`: a named function merges the live values. A replica without it treats the field as `mvr`.
  */
 export type FieldKind = 'lww' | 'mvr' | 'aw-set' | 'rw-set' | 'counter' | { readonly custom: string };
 
@@ -20,19 +25,21 @@ export interface FieldTerms {
 
 export interface ScopeTerms {
   readonly name: string;
-  /** Append only: an operation says the position. */
+  /** Append only, because operations refer to a field by its index. */
   readonly fields: readonly FieldTerms[];
-  /** Whether a delete survives a concurrent write; by default the write does. */
+  /** Whether a delete wins over a concurrent write. By default the write wins. */
   readonly deleteWins?: boolean;
-  /** Payloads are for those who were given a key: see `group-keys`. */
+  /** Whether payloads are encrypted with a group key (see `group-keys.ts`). */
   readonly sealed?: boolean;
-  /** The only keys that may erase what others wrote. By default every key that may write: it can delete any record anyway. */
+  /**
+   * The only keys that may erase other authors' operations. By default every writer may, since it can delete any record anyway.
+   */
   readonly erasers?: readonly Uint8Array[];
-  /** `hybrid-clock` and nothing else: see `termsProblem`. */
+  /** Only `hybrid-clock` is supported. `termsProblem` gives the reason. */
   readonly timestampSource?: string;
 }
 
-/** Why no scope can have these terms, or null. */
+/** Returns why the terms are invalid, or null if they are valid. */
 export function termsProblem({ name, fields, timestampSource = 'hybrid-clock' }: ScopeTerms): string | null {
   if (timestampSource !== 'hybrid-clock') {
     return `scope ${name} has the unsupported timestamp source ${timestampSource}: only hybrid-clock preserves causal order and time while offline`;
@@ -46,7 +53,10 @@ export function termsProblem({ name, fields, timestampSource = 'hybrid-clock' }:
   return null;
 }
 
-/** Goes into the beginning of every log: an operation of one scope is none of another. Fields are not in it, because they grow. */
+/**
+ * Hashes the terms. The hash seeds every log's chain, so an operation cannot be replayed in another scope. Fields are left out,
+ * because more can be added later.
+ */
 export function scopeHash(
   { name, deleteWins = false, erasers = [], sealed = false }: ScopeTerms,
   primitives: Crypto,

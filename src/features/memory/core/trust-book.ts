@@ -1,6 +1,12 @@
 /**
- * The evidence about who can be believed, as it stands in memories: claims that were checked, and whom somebody vouches for. A verdict
- * counts where its claim is known, stands or stood in the same scope, and is by whom it is about: else anybody could make up what others said.
+ * The part of the memory actor that collects evidence about which authors are reliable, and computes each reader's trust in them
+ * for ranking search results.
+ *
+ * The evidence consists of two kinds of ordinary memories. A verdict is one agent's verification that another agent's memory (the
+ * claim) is true or false. A vouch states directly how much one agent trusts another.
+ *
+ * A verdict counts only if its claim is or was in the same scope, and was written by the author that the verdict names. Otherwise
+ * an agent could damage another's reputation with invented claims.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -13,15 +19,19 @@ import type { EngramScope } from './engram-scope.ts';
 import type { Federations } from './federations.ts';
 import type { Part } from './part.ts';
 
-const VOUCHES_MAX = 10_000; // followed in a millisecond
+const VOUCHES_MAX = 10_000; // this many can be traversed in about a millisecond; beyond it, the oldest is dropped
 
-/** Where memories are found by their ids. */
+/** Finds the scope that contains a memory, by the memory's id. */
 interface Engrams {
   of(id: string): Pick<EngramScope, 'name' | 'authorOf' | 'wasSaidBy'> | null;
 }
 
+/** A memory that has at least one verdict, with its verdicts by their ids. */
 interface Claim {
-  /** Whose it is, and where; null: it is not here, or not any more; undefined: nobody looked yet. */
+  /**
+   * The claim's current author and scope. Null if the claim is missing or deleted, and undefined if it has not been looked up
+   * yet.
+   */
   said: Pick<Evidence, 'author' | 'scope'> | null | undefined;
   readonly verdicts: Map<string, Evidence>;
 }
@@ -32,13 +42,14 @@ export class TrustBook implements Part {
   readonly #config: Pick<MemoryConfig, 'trust'>;
   readonly #federations: Pick<Federations, 'of' | 'members'>;
   readonly #scopes: Engrams;
+  /** The verdicts that currently count. */
   readonly #evidence: Reputation = new Reputation();
-  /** What somebody judged, whether or not that counts. */
+  /** All claims with verdicts, by claim id, whether or not those verdicts count. */
   readonly #claims: LargeMap<string, Claim> = new LargeMap();
-  /** By verdict: the claim. */
+  /** Maps a verdict's id to its claim's id. */
   readonly #judged: LargeMap<string, string> = new LargeMap();
   readonly #vouches: Map<string, Vouch> = new Map();
-  /** One reader's table, until evidence changes or a bucket of time ends. */
+  /** Cached trust tables by reader. Each is valid until the evidence changes or the current time bucket ends. */
   readonly #tables: Map<string, { readonly until: Millis; readonly table: Readonly<Record<string, number>> }> = new Map();
 
   constructor(config: Pick<MemoryConfig, 'trust'>, federations: Pick<Federations, 'of' | 'members'>, scopes: Engrams) {
@@ -47,6 +58,7 @@ export class TrustBook implements Part {
     this.#scopes = scopes;
   }
 
+  /** Updates the evidence from changed memory entries (`engrams`) and the ids of deleted ones (`gone`). */
   changed({ engrams, gone }: { readonly engrams: readonly memory.EngramRecord[]; readonly gone: readonly string[] }): void {
     const unseen: string[] = [];
     for (const id of gone) {
@@ -56,7 +68,8 @@ export class TrustBook implements Part {
     for (const { id, scope, subject, relation, object, author, changed: at } of engrams) {
       if (scope.startsWith('control/')) this.#tables.clear();
       this.#drop(id);
-      if (subject === null || object === null) continue; // put away they count all the same: anybody may do that
+      // Archived evidence still counts, because any writer may archive a memory.
+      if (subject === null || object === null) continue;
       if (relation === TRUST_VOUCH) {
         const trust = Math.min(1000, Math.max(0, Math.trunc(Number(object)) || 0));
         this.#vouches.set(id, { from: author, to: subject, trust });
@@ -73,7 +86,9 @@ export class TrustBook implements Part {
         else this.#weigh(id, verdict, claim);
       }
     }
+    // Any changed entry may itself be a claim.
     for (const { id, author, scope } of engrams) this.#said(id, { author, scope });
+    // Look up the claims that have their first verdict and were not in this batch.
     for (const id of unseen) {
       if (this.#claims.get(id)?.said !== undefined) continue;
       const scope = this.#scopes.of(id);
@@ -82,7 +97,7 @@ export class TrustBook implements Part {
     }
   }
 
-  /** A claim that came, went, or is somebody else's now. */
+  /** Records a claim's current author and scope (null if it is deleted), and evaluates its verdicts again if they changed. */
   #said(id: string, engram: Pick<memory.EngramRecord, 'author' | 'scope'> | null): void {
     const claim = this.#claims.get(id);
     if (claim === undefined) return;
@@ -92,10 +107,12 @@ export class TrustBook implements Part {
     for (const [verdict, evidence] of claim.verdicts) this.#weigh(verdict, evidence, claim);
   }
 
+  /** Adds a verdict to the evidence if it matches its claim's author and scope, and removes it otherwise. */
   #weigh(id: string, verdict: Evidence, { said }: Claim): void {
     const { author, scope, claim } = verdict;
     const stands = said?.author === author && said.scope === scope;
-    // Who takes back what did not hold does not take back that he said it, nor does who says it better in its place.
+    // If the claim was deleted or has a new author, check who created it. An author must not escape a verdict by withdrawing or
+    // rewriting the claim.
     const home = stands ? null : this.#scopes.of(claim);
     const stood = home !== null && wholeOf(home.name) === scope && home.wasSaidBy(claim, author);
     if (stands || stood) this.#evidence.set(id, verdict);
@@ -103,6 +120,7 @@ export class TrustBook implements Part {
     this.#tables.clear();
   }
 
+  /** Removes the verdict or vouch with this id, if there is one. */
   #drop(id: string): void {
     const about = this.#judged.get(id);
     if (about !== undefined) {
@@ -115,7 +133,7 @@ export class TrustBook implements Part {
     if (this.#vouches.delete(id) || about !== undefined) this.#tables.clear();
   }
 
-  /** Trust of one reader in authors, in thousandths; `*` for everybody else. */
+  /** Returns one reader's trust in each author, in thousandths. The key `*` has the default for all other authors. */
   table(viewer: string, now: Millis): Readonly<Record<string, number>> {
     const known = this.#tables.get(viewer);
     if (known !== undefined && now < known.until) return known.table;
@@ -127,7 +145,7 @@ export class TrustBook implements Part {
     };
     const basis = { viewer, vouches: [...this.#vouches.values()], evidence: this.#evidence, readable, now };
     const table = { ...trustTable(trust, basis) };
-    // Among members the rules of their federation count, and what it says of each.
+    // For fellow members of a federation, use its trust rules, capped by the trust that it assigns to each member.
     for (const { trust: rules, members } of this.#federations.of(viewer)) {
       const among = trustTable(rules, basis);
       for (const { agent, trust: most } of members) {

@@ -1,26 +1,32 @@
 /**
- * Values of fields as bytes. Equal values have equal bytes, so that replicas compare bytes only: whole numbers and short decimals
- * have one form, everything else of 64-bit floating point another. Bytes of strangers are walked before they are kept; text that
- * is no UTF-8 is read as its bytes.
+ * The binary encoding of a memory's field values. It is canonical (equal values have equal bytes), so replicas can compare values
+ * as bytes. Values from peers are validated with `skipValue` before they are stored. Text that is not valid UTF-8 is decoded as
+ * bytes.
  *
- *   0 null · 1 false · 2 true · 3 whole, zigzag · 4 eight bytes of floating point · 5 digits after the point, zigzag of the rest
- *   6 bytes · 7 list · 128..254 text of so many bytes less 128 · 255 longer text
+ * Each value starts with a tag:
+ *
+ *   0 null · 1 false · 2 true
+ *   3 integer, as a zigzag varint
+ *   4 any other number, as a 64-bit float
+ *   5 short decimal: the number of decimal places, then the scaled integer as a zigzag varint
+ *   6 bytes · 7 list
+ *   128..254 text of (tag - 128) bytes · 255 longer text, with its length
  */
 import { assert, fromUtf8, utf8Into } from '../../../core/kernel/index.ts';
 import type { ByteReader, ByteWriter } from './lanes.ts';
 
 export type Value = null | boolean | number | string | Uint8Array | readonly Value[];
 
-export const VALUE_BYTES_MAX = 1_048_576; // a memory is a sentence or a page; what is larger lives in files
+export const VALUE_BYTES_MAX = 1_048_576; // a memory is a sentence or a page; larger data belongs in files
 export const VALUE_DEPTH_MAX = 8;
 const SHORT = 126;
 const DIGITS_MAX = 6;
 const POWERS = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
-const HALF_MAX = 4_503_599_627_370_495; // zigzag doubles it
+const HALF_MAX = 4_503_599_627_370_495; // 2^52 - 1, because zigzag encoding doubles the value
 
 const float = new DataView(new ArrayBuffer(8));
 
-/** Why the value cannot be kept, or null. */
+/** Returns why the value cannot be stored, or null if it can. */
 export function valueProblem(value: unknown, depth = 0): string | null {
   if (value === null || typeof value === 'boolean') return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : `${value} is not a finite number`;
@@ -36,7 +42,7 @@ export function valueProblem(value: unknown, depth = 0): string | null {
   return null;
 }
 
-/** The value has no `valueProblem`. */
+/** Encodes a value, which must have passed `valueProblem`. */
 export function writeValue(to: ByteWriter, value: Value): void {
   if (value === null) to.byte(0);
   else if (typeof value === 'boolean') to.byte(value ? 2 : 1);
@@ -78,7 +84,7 @@ function writeText(to: ByteWriter, text: string): void {
     to.at += 1 + written;
     return;
   }
-  const start = to.at + 9; // the length is known afterwards
+  const start = to.at + 9; // leave space for the length, which is known only after encoding
   const written = utf8Into(text, to.bytes.subarray(start));
   if (written <= SHORT) to.byte(128 + written);
   else {
@@ -89,7 +95,7 @@ function writeText(to: ByteWriter, text: string): void {
   to.at += written;
 }
 
-/** Goes past one value, or makes the reader bad. */
+/** Skips one value, and marks the reader as failed if it is malformed. */
 export function skipValue(from: ByteReader, depth = 0): void {
   const tag = from.byte();
   if (tag >= 128) from.skip(tag === 255 ? from.whole() : tag - 128);
@@ -107,7 +113,7 @@ export function skipValue(from: ByteReader, depth = 0): void {
   } else if (tag > 2) from.refuse();
 }
 
-/** Of bytes that `skipValue` walked. */
+/** Decodes a value that `skipValue` has validated. */
 export function readValue(from: ByteReader): Value {
   const tag = from.byte();
   if (tag >= 128) return textOf(from.raw(tag === 255 ? from.whole() : tag - 128));

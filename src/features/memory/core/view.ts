@@ -1,6 +1,7 @@
 /**
- * What a reader sees of a record: for each field the value and whether it is contested, both derived from the live writes at the
- * moment of reading, and never written back. Equal values of different authors are one value with more than one witness.
+ * Computes what a reader sees of a replicated record: each field's value, and whether concurrent writes contest it. The view is
+ * derived on every read from the live (not superseded) writes, and is never stored. Equal values from different authors count as
+ * one value.
  */
 import { compareBytes, equalBytes } from '../../../core/kernel/index.ts';
 import { compareStamps } from '../../../core/structures/index.ts';
@@ -11,9 +12,9 @@ import { ACTIONS, FIELD_ARCHIVED, FIELD_DELETED, OperationReader } from './opera
 import type { FieldKind, ScopeTerms } from './terms.ts';
 import { readValue, skipValue, type Value } from './value.ts';
 
-export const SIBLINGS_MAX = 16; // more different values than a person can weigh: somebody has to be asked
+export const SIBLINGS_MAX = 16; // more concurrent values than this mark a field as `crowded`
 
-/** A live write. `value` is undefined where its payload was withheld. */
+/** One live field change, at position `item` of an operation. `value` is undefined if the payload is missing. */
 export interface LiveItem {
   readonly log: Log;
   readonly sequence: number;
@@ -21,20 +22,23 @@ export interface LiveItem {
   readonly field: number;
   readonly action: number;
   readonly value: Value | undefined;
-  /** The value as it was written; equal values have equal bytes. */
+  /** The encoded value. Equal values have equal bytes. */
   readonly bytes: Uint8Array;
 }
 
 export interface FieldView {
-  /** mvr: the latest of the values; sets: their elements by their bytes; null where nothing is written. */
+  /**
+   * The value to show: the latest for a register, the elements in byte order for a set, or the sum for a counter. Null if there
+   * is none.
+   */
   readonly value: Value;
-  /** Different values, latest first; one where all agree. */
+  /** The distinct values, latest first. */
   readonly values: readonly Value[];
-  /** More than one, in a field that keeps them all. */
+  /** Whether there are several values in a field that is not last-writer-wins. */
   readonly contested: boolean;
-  /** More values than `SIBLINGS_MAX`. */
+  /** Whether there are more than `SIBLINGS_MAX` values. */
   readonly crowded: boolean;
-  /** The live writes, by time; whose they are and what they say. */
+  /** The live writes, oldest first. */
   readonly items: readonly LiveItem[];
 }
 
@@ -43,14 +47,17 @@ export interface RecordView {
   readonly fields: ReadonlyMap<string, FieldView>;
 }
 
-/** A pure, deterministic fold over live values, sorted by time; its answer is shown and never stored. */
+/** A pure, deterministic function that merges a field's live values, given oldest first. Its result is shown and never stored. */
 export type CustomFold = (values: readonly Value[]) => Value;
 
 const operation = new OperationReader();
 
 export const EVERY_FIELD = -1;
 
-/** By time. What is sealed for others is left out. */
+/**
+ * Returns a record's live items in the fields of the bit mask `wanted`, oldest first. Items that cannot be decrypted are left
+ * out.
+ */
 export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log[], wanted: number = EVERY_FIELD): LiveItem[] {
   const operations: { readonly log: Log; readonly sequence: number; readonly mask: number }[] = [];
   for (let i = 0; i < live.length; i += 2) {
@@ -79,13 +86,13 @@ export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log
   return items;
 }
 
-/** Whether one of these items is about a field that is wanted. */
+/** Whether any of the operation's items in `mask` writes a wanted field. */
 function says({ changes, fields }: OperationReader, mask: number, wanted: number): boolean {
   for (let item = 0; item < changes; item++) if (((mask >>> item) & (wanted >>> fields[item]!) & 1) === 1) return true;
   return false;
 }
 
-/** Null where it is deleted, or nothing of it is live. */
+/** Builds a record's view from its live items. Returns null if the record is deleted or has no live field. */
 export function viewOf(items: readonly LiveItem[], terms: ScopeTerms, folds: ReadonlyMap<string, CustomFold>): RecordView | null {
   const byField = new Map<number, LiveItem[]>();
   let [written, deleted, archived] = [false, false, false];
@@ -135,7 +142,7 @@ function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyM
     return { value: list, values: [list], ...calm };
   }
   if (items.length === 1 && typeof kind === 'string') {
-    const { value } = items[0]!; // as most are
+    const { value } = items[0]!; // the common case
     return { value: value ?? null, values: value === undefined ? [] : [value], ...calm };
   }
   const distinct: LiveItem[] = [];
@@ -154,7 +161,7 @@ function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyM
 
 type Placed = Pick<LiveItem, 'log' | 'sequence'>;
 
-/** By stamp, then author, then epoch: the same on every replica. */
+/** Orders operations by timestamp, then author, then epoch. The order is the same on every replica. */
 export function byTime(a: Placed, b: Placed): number {
   if (a.log === b.log) return a.sequence - b.sequence;
   return compareStamps(a.log.stamp(a.sequence), b.log.stamp(b.sequence)) || compareLogs(a.log, b.log);

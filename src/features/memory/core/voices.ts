@@ -1,22 +1,25 @@
 /**
- * From which hosts an agent is known to speak, as their keys: who wrote to the scope of the agent itself, or is named by a federation.
- * In `universal` everybody writes, so that there nobody else may take a name that lives elsewhere. Of whom nobody here has heard, the
- * first word is taken; when he is met later, what was said in his name is looked at again.
+ * Tracks which host keys each agent is known to write with, to prevent impersonation in the `universal` scope, where every
+ * replica may write. A key is known for an agent if it wrote to the agent's own scope, or if a federation lists it for that
+ * agent.
+ *
+ * Any key may use the name of an agent that has no known key. If a key becomes known later, the memories written under that name
+ * are checked again.
  */
 export class Voices {
   readonly #keys: Map<string, Set<string>> = new Map();
-  /** Names that were looked at. */
+  /** Agents whose names have been checked or appear as the author of a stored entry. */
   readonly #used: Set<string> = new Set();
   readonly #trusted: ReadonlySet<string>;
-  /** Something that was shown may bear a name that is not its author's, or hide one that is. */
+  /** Whether derived entries may show the wrong author, because a key became known for such an agent. The caller resets it. */
   moved = false;
 
-  /** `trusted`: keys of hosts that may speak for everybody. */
+  /** `trusted` lists the keys of hosts that may write as any agent. */
   constructor(trusted: readonly string[]) {
     this.#trusted = new Set(trusted);
   }
 
-  /** The agent lives where this key signs. */
+  /** Records that the agent runs on the host with this key. */
   met(agent: string, key: string): void {
     const path = pathOf(agent);
     const keys = this.#keys.get(path) ?? new Set();
@@ -35,7 +38,7 @@ export class Voices {
   }
 }
 
-/** `agent:<realm>/<path>`, `agent/<path>`: the path. */
+/** Extracts the path from `agent:<realm>/<path>` or `agent/<path>`. */
 function pathOf(agent: string): string {
   return agent.slice(agent.indexOf('/') + 1);
 }

@@ -1,6 +1,7 @@
 /**
- * Writes to a scope as one author in one epoch: says of every write what it supersedes, which is all of the same field that this
- * replica sees. Signs in batches: what is not signed counts here and can be sent nowhere.
+ * Writes operations to a memory scope as one author in one epoch, that is, to one log. Each operation lists the live writes that
+ * it supersedes: those to the same field or set element that this replica has. Operations are signed in batches. An unsigned one
+ * takes effect locally but cannot be sent.
  */
 import { assert, equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
@@ -24,10 +25,10 @@ import type { Scope } from './scope.ts';
 import type { FieldKind } from './terms.ts';
 import { readValue, skipValue, type Value, valueProblem, writeValue } from './value.ts';
 
-/** Above the epochs that are Unix times, with room to count in both directions. */
+/** The range of random epochs. It lies above the epochs that are Unix times, with a margin on both sides. */
 const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };
-const LOG_BYTES_MAX = 65_536; // what is done to a whole log, such as storing it anew, takes half a millisecond
-const LOG_OPERATIONS_MAX = 2000; // a whole log may travel as one segment, and every peer takes one of 2,048 operations
+const LOG_BYTES_MAX = 65_536; // keeps work on a whole log, such as rewriting it, to about half a millisecond
+const LOG_OPERATIONS_MAX = 2000; // a whole log may be sent as one segment, and every peer accepts 2,048 operations in one
 
 export type Change =
   | { readonly field: string; readonly set: Value }
@@ -47,7 +48,10 @@ export type OpenedWriter =
   | { readonly ok: true; readonly writer: ScopeWriter }
   | { readonly ok: false; readonly reason: 'epoch-used'; readonly message: string };
 
-/** An epoch is opened once: raise it whenever the scope is opened again, and always after a restore from a backup. */
+/**
+ * Opens a writer for an unused epoch. Use a new epoch each time the scope is opened, and especially after a restore from a
+ * backup.
+ */
 export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWriter {
   const log = scope.log({ author: keys.publicKey, epoch });
   if (log !== null && (log.length > 0 || log.frozenAt !== null)) {
@@ -58,8 +62,9 @@ export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWr
 }
 
 /**
- * A writer in an epoch that no other holder of these keys uses. A copied directory has the same keys, logs and clock as its original,
- * so only chance can tell the two apart: epochs count down from the scope's `epochSeed`. Without a seed they count up from the time.
+ * Opens a writer in an epoch that no other holder of these keys uses. A copied directory has the same keys, logs and clock as its
+ * original, so only randomness can separate them: epochs count down from the scope's `epochSeed`. Without a seed, they count up
+ * from the current time.
  */
 export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWriter {
   const used = new Set<number>();
@@ -76,7 +81,7 @@ interface LiveChange {
   readonly item: number;
   readonly field: number;
   readonly action: number;
-  /** Empty where nobody asked for values. */
+  /** The encoded value. Empty if values were not requested or cannot be read. */
   readonly value: Uint8Array;
 }
 
@@ -101,7 +106,7 @@ export class ScopeWriter {
     this.#fields = new Map(scope.terms.fields.map(({ name, kind }, number) => [name, { number, kind }]));
   }
 
-  /** Whether the next write belongs in a new epoch. */
+  /** Whether the log is full or frozen by a fork, so that the next write needs a new epoch. */
   get spent(): boolean {
     const { end, length, frozenAt } = this.#log;
     return end >= LOG_BYTES_MAX || length >= LOG_OPERATIONS_MAX || frozenAt !== null;
@@ -115,7 +120,7 @@ export class ScopeWriter {
     return this.#write('set', record, changes, now, sources);
   }
 
-  /** Ends a conflict among the writes that this replica sees; one that it does not see opens it again. */
+  /** Resolves a conflict among the writes that this replica has. A concurrent write that it lacks reopens the conflict. */
   resolve(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): Written {
     return this.#write('resolve', record, changes, now, sources);
   }
@@ -137,14 +142,14 @@ export class ScopeWriter {
     return this.#append('delete', record, masks, [], [FIELD_DELETED], [ACTIONS.delete], now);
   }
 
-  /** Drops the payloads of these operations of a record everywhere, where this author may; headers and hashes stay. */
+  /** Erases the payloads of these operations on every replica, if this author is allowed to. Their headers and hashes remain. */
   erase(record: LocalDot, dots: readonly LocalDot[], now: number): Written {
     if (dots.length === 0) return noRecord;
     this.#payload.at = 0;
     return this.#append('erase', record, new Map(dots.map((dot) => [dot, 0xffff_ffff])), [], [], [], now);
   }
 
-  /** One signature over all that was written. */
+  /** Signs everything written so far, with one signature. */
   sign(): void {
     this.#log.sign(this.#keys);
     this.#scope.headMoved(this.#log);
@@ -159,7 +164,7 @@ export class ScopeWriter {
     if (record !== null && !this.#isHere(record)) return noRecord;
     const live = record === null ? [] : this.#live(record, this.#touched(changes), valued);
     const masks = new Map<LocalDot, number>();
-    for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each); // who writes brings it back
+    for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each); // a write undeletes the record
     const payload = this.#payload;
     payload.at = 0;
     const fields: number[] = [];
@@ -180,7 +185,8 @@ export class ScopeWriter {
       if (action === ACTIONS.set) {
         for (const each of live) if (each.field === number && each.action === action) supersede(masks, each);
       } else if (action === ACTIONS.count) {
-        // One's own count so far is taken over, of this epoch only: another epoch may have counted on from the same number.
+        // Add to this log's own previous count, and supersede it. Counts from other epochs are left alone, because two epochs
+        // could both continue from the same number.
         const own = live.find((each) => each.field === number && this.#isOwn(each.dot) && each.action === action);
         if (own !== undefined) {
           supersede(masks, own);
@@ -192,7 +198,7 @@ export class ScopeWriter {
         const bytes = payload.bytes.subarray(start, payload.at);
         for (const each of live) if (each.field === number && equalBytes(each.value, bytes)) supersede(masks, each);
         if (action === ACTIONS.remove && fieldKind === 'aw-set') {
-          payload.at = start; // a remove that a concurrent add survives is what it supersedes, and nothing else
+          payload.at = start; // in an add-wins set, a remove only supersedes the adds, and has no item of its own
           continue;
         }
       }
@@ -226,7 +232,7 @@ export class ScopeWriter {
       return no('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
     const sequence = log.length;
     const dot = dotOf(log.index, sequence);
-    // Logs get their numbers in the order in which the bytes name them; these have been named.
+    // Other logs are numbered in order of first reference. Those below this number have already been named in full.
     let named = log.logs.length;
     const of = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
@@ -283,7 +289,7 @@ export class ScopeWriter {
     return (this.#scope.fold.record(record)?.live.length ?? 0) > 0;
   }
 
-  /** What is live in the fields of a mask. */
+  /** Returns the record's live items in the fields of the bit mask `wanted`. With `valued`, also reads their values. */
   #live(record: LocalDot, wanted: number, valued = false): readonly LiveChange[] {
     const live = this.#scope.fold.record(record)?.live ?? [];
     const items: LiveChange[] = [];
