@@ -1,4 +1,9 @@
-/** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
+/**
+ * The client API of an open memory. Each method sends a request (an intent) or a query to the `memory` actor.
+ *
+ * A scope is a named, separately replicated collection of memories, and a federation is a group of agents that share one. In
+ * names, `engram` means a single stored memory.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
 import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is, messageOf } from '../../core/kernel/index.ts';
@@ -78,7 +83,7 @@ export class Memory {
   readonly #home: string;
   readonly #transfers: TransferStore;
   readonly #proposals: Proposals;
-  /** The calls of other processes that are in progress. */
+  /** Calls from other processes that are in progress. */
   readonly #served = new Set<Promise<unknown>>();
   #closing: Promise<void> | null = null;
 
@@ -96,7 +101,7 @@ export class Memory {
       readonly group: Group | null;
       /** Resolves when the erasures so far have been scrubbed from the files. */
       readonly scrubbed: () => Promise<void>;
-      /** The same without a sync. */
+      /** Like `scrubbed`, but does not sync with the shared store first. */
       readonly scrubNow: () => Promise<void>;
       /** Cleans up after the host has closed. */
       readonly settled: () => Promise<void>;
@@ -123,7 +128,7 @@ export class Memory {
     this.#proposals = new Proposals({ host, records, identity, group, options, requests: this.#requests });
   }
 
-  /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
+  /** Sends any memory intent as this agent, and returns the raw answer instead of throwing on a rejection. */
   say<T>(contract: Contract<T>, data: T, agent: string = this.agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
     return this.#requests.say(contract, data, agent, idempotencyKey);
   }
@@ -154,7 +159,7 @@ export class Memory {
     return id;
   }
 
-  /** Waits up to `timeoutMs` milliseconds (default: 10,000) until a proposal is agreed or has lost, and returns where it stands. */
+  /** Waits up to `timeoutMs` milliseconds (default: 10,000) until a proposal is agreed or has lost, and returns its status. */
   agreement(id: string, options: Pick<ConsensusOptions, 'timeoutMs'> = {}): Promise<Agreement> {
     return this.#proposals.agreement(id, options);
   }
@@ -211,7 +216,10 @@ export class Memory {
     await this.revise(id, { document: base64(document) });
   }
 
-  /** Adds a new version of a procedural memory and returns its id. It is preferred until it does worse than the old one. */
+  /**
+   * Adds a new version of a procedural memory and returns its id. The new version is preferred until its success rate falls below
+   * the old one's.
+   */
   async refine(skill: string, said: Omit<Asked<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
     checkArgument('refine', 'said', said, is.object);
     return (await this.#requests.request(memory.RefineIntent, { skill, ...said })).id!;
@@ -265,14 +273,19 @@ export class Memory {
     return erasureReport(this.#records, id).kept;
   }
 
-  /** Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported and does not stop the others. */
+  /**
+   * Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported, and does not stop the others.
+   */
   forget(ids: readonly string[], reason?: string): Promise<Erasure> {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
     const say = (data: Asked<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
     return forgetMemories({ home: this.#home, records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
   }
 
-  /** Erases all memories of an end user, as `forget` does. It does not erase their messages. `sameText` has only common memories. */
+  /**
+   * Erases all memories of an end user, as `forget` does, but not their messages. The result's `sameText` leaves out other users'
+   * memories.
+   */
   async forgetUser(user: string, reason?: string): Promise<Erasure> {
     checkArgument('forgetUser', 'user', user, is.text);
     const erasure = await this.forgetUserHash(userHash(userKey(user)), reason);
@@ -288,7 +301,7 @@ export class Memory {
     return { ...erasure, missing: [], sameText };
   }
 
-  /** @internal The ids of a user's memories on all replicas, with those that were retracted. */
+  /** @internal Returns the ids of a user's unerased memories, including retracted ones, after syncing with the shared store. */
   async unerasedOfUser(hash: string): Promise<readonly string[]> {
     checkArgument('forgetUser', 'hash', hash, is.text);
     await this.syncStore();
@@ -296,7 +309,7 @@ export class Memory {
     return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', scope: scopeOfUserHash(hash) })) as readonly string[];
   }
 
-  /** Resolves an open conflict on every replica. The ledger names `person`, if given, beside this memory's agent. */
+  /** Resolves an open conflict on every replica. If `person` is given, the ledger records them along with this memory's agent. */
   async resolve(conflict: string, verdict: memory.Verdict, person?: string): Promise<void> {
     checkArgument('resolve', 'person', person, is.optional(is.string));
     await this.#requests.request(memory.ResolveIntent, { conflict, verdict }, undefined, person);
@@ -322,7 +335,10 @@ export class Memory {
     return cardText({ agent: this.agent, host, key: hex(keys.publicKey), box });
   }
 
-  /** Creates an end-to-end encrypted federation. `newcomersRead`: whether new members can read earlier memories (default). */
+  /**
+   * Creates an end-to-end encrypted federation. `newcomersRead` says whether new members can read `all` memories (the default) or
+   * only `later` ones.
+   */
   async federateEncrypted(
     name: string,
     newcomersRead: 'all' | 'later' = 'all',
@@ -419,7 +435,7 @@ export class Memory {
    */
   async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
     return consistentRecall(this.#consistency, withShortText(request), (asked) => {
-      // The actor waits as long for other replicas, and then says how many answered.
+      // With a consistency level, the actor itself waits up to `ANSWER_MS` for other replicas, so allow twice that.
       const within = (asked as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
       return this.#requests.requestEvent(memory.RecallIntent, asked, undefined, within, caller);
     });
@@ -444,9 +460,8 @@ export class Memory {
   }
 
   /**
-   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. What the memory already has is skipped, and notes
-   * replace what they said in an earlier import. Files are checked
-   * completely before anything is stored.
+   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. Entries that the memory already has are skipped, and a
+   * note replaces its earlier import. Files are validated completely before anything is stored.
    *
    * @throws MemoryImportError with the file and line of each problem, and the number of entries that were stored before it.
    * @example
@@ -485,7 +500,7 @@ export class Memory {
   engrams(options: { readonly user?: string } = {}): readonly memory.EngramRecord[] {
     checkOptions('engrams', options, { user: is.text });
     if (!('user' in options)) return [...this.#records.engrams()];
-    checkArgument('engrams', 'user', options.user, is.text); // a missing id must not select everybody
+    checkArgument('engrams', 'user', options.user, is.text); // an undefined id must not select every user's memories
     const own = userScope(userKey(options.user));
     const found: memory.EngramRecord[] = [];
     for (const one of this.#records.engrams()) if (one.scope === own) found.push(one);
@@ -552,8 +567,8 @@ export class Memory {
   }
 
   /**
-   * Adds a peer to the replicas of a scope. `authors`: the keys of hosts that it got the scope from. `region`: the region that it
-   * reports the scope is restricted to.
+   * Adds a peer to the replicas of a scope. `authors` has the keys of other hosts whose operations the peer will forward.
+   * `region` is the region restriction that the peer reports for the scope.
    */
   async letHold(
     scope: string,
@@ -597,7 +612,7 @@ export class Memory {
     await outboxEmptied(this.#host, peer);
   }
 
-  /** Resolves when all received operations are visible; with `cut`, when log compaction has finished too. */
+  /** Resolves when all received operations are visible. With `cut`, also waits for log compaction. */
   async settled(options: { readonly cut?: boolean } = {}): Promise<void> {
     checkOptions('settled', options, { cut: is.boolean });
     const { cut = false } = options;
@@ -638,7 +653,7 @@ export class Memory {
     return (this.#closing ??= this.#close());
   }
 
-  /** @internal Runs a call of a connection; `close` waits for it. Null if the memory closes first. */
+  /** @internal Runs a call from a connection, and makes `close` wait for it. Returns null if the memory closes first. */
   async serve<T>(run: () => Promise<T>): Promise<{ readonly value: T } | null> {
     if (this.#closing !== null) return null;
     const call = run();
@@ -656,7 +671,7 @@ export class Memory {
   async #close(): Promise<void> {
     if (this.#served.size > 0) {
       await Promise.race([Promise.allSettled(this.#served), sleep(DRAIN_MS, null, { ref: false })]);
-      await sleep(0); // their answers are written
+      await sleep(0); // let their replies be written
     }
     this.#transfers.close();
     await this.#scrubNow().catch((error: unknown) =>

@@ -1,6 +1,7 @@
 /**
- * Uses a memory whether or not another process has it open. A call goes to the process that has it; if there is none, this one
- * opens it and serves the others meanwhile. If that process ends during a call, the call is repeated under the same idempotency key.
+ * Lets several processes use one memory. Only one of them, the holder, can have it open, and the others send their calls to it.
+ * If there is no holder, this process opens the memory and serves the others. If the holder exits during a call, the call is
+ * retried with the same idempotency key.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,12 +18,12 @@ import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { type Answered, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, storeOf } from './remote.ts';
 import { holderPid, isBusy, Wait } from './waiting.ts';
 
-const ATTEMPTS_MAX = 100; // each one means that a holder ended
+const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // long enough for the waiting process to open the memory
 const CLOSING_MS = 25;
 const IDLE_MS = 1000;
 
-/** The options of `connectMemory`. The process that has the memory open decides the others, and its `embeddings` apply. */
+/** The options of `connectMemory`. The process that has the memory open decides all other options, and its `embeddings` apply. */
 export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'>;
 
 /** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
@@ -85,8 +86,9 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
 }
 
 /**
- * Requests are made as the agent of the first holder, except that the user is the author of what they teach it. `idleMs`: a memory
- * that this process opened is closed after this long without a call.
+ * Connects to a memory with the full interface that operator commands need. Requests are made as the first holder's agent, except
+ * that new memories are attributed to the operating system's user. If this process opened the memory, it closes it after `idleMs`
+ * without a call.
  */
 export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
   const connection = new Connection(options, idleMs);
@@ -197,7 +199,8 @@ class Connection {
     /* oxlint-disable no-await-in-loop -- sequential retries */
     for (let wanted = false; ;) {
       const holder = await findHolder(options, wanted);
-      // A run that records its results has the memory open as an agent of its own, which is not the one that the user means.
+      // A brief holder, such as a run that records its results, may use a different agent than the user expects. Ask it to hand
+      // the memory over.
       wanted = holder !== null && holder.brief && this.#agent === null && holder.agent !== agentOf(options);
       if (holder !== null && !wanted) return { holder, call: (method, args) => callHolder(options, method, args) };
       const pid = holderPid(options);
@@ -210,7 +213,7 @@ class Connection {
     /* oxlint-enable no-await-in-loop */
   }
 
-  /** Null if another process was faster. */
+  /** Opens the memory in this process. Returns null if another process opened it first. */
   async #open(): Promise<Link | null> {
     const agent = this.#agent ?? agentOf(this.#options);
     try {

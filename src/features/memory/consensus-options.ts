@@ -1,11 +1,14 @@
-/** The public types of consensus, and the check of the option that defines a group. */
+/** The public types for consensus on universal memories, and the validation of the option that defines a group. */
 import { memoryConsensus } from '../../core/contracts/index.ts';
 import { is, type OptionRule } from '../../core/kernel/index.ts';
 import { readCard } from './card.ts';
 
-/** The memories that must agree before a universal memory counts. Every member needs the same values. */
+/** The replicas that must agree before a universal memory is recalled. Every member needs the same values. */
 export interface ConsensusGroup {
-  /** `raft`: a JetStream cluster decides. `paxos`: the members decide. `pbft`: they decide even if fewer than a third of them lie. */
+  /**
+   * With `raft`, a JetStream cluster decides. With `paxos`, the members decide. `pbft` also tolerates malicious members, if they
+   * are fewer than a third.
+   */
   readonly protocol: 'raft' | 'paxos' | 'pbft';
   /** The `card` of each member, including this one, in any order. At most 16, and for `pbft` at least 4. */
   readonly members: readonly string[];
@@ -35,7 +38,7 @@ export interface ConsensusOptions {
   readonly idempotencyKey?: string;
 }
 
-/** Where a proposal stands, as far as this member knows. */
+/** The status of a proposal, as far as this member knows. */
 export interface Agreement {
   readonly id: string;
   /** `agreed` and `lost` are final. A memory that is still `proposed` may be decided later. */

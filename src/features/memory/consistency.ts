@@ -1,11 +1,15 @@
-/** Makes a memory's reads and writes wait for other replicas, and fail if too few answer. */
+/** Tunable consistency: makes a memory's reads and writes wait for other replicas, and fail if too few answer. */
 import type { memory } from '../../core/contracts/index.ts';
 import { MemoryRefused } from './errors.ts';
 
 const TIMEOUT_MS = 10_000;
+/** Matches the gap that a recall reports when too few replicas answered. */
 const UNANSWERED = /^only \d+ of \d+ replicas/;
 
-/** `local`: this replica. `one`: one other too. `quorum`: more than half of the scope's replicas. `all`: every replica. */
+/**
+ * The consistency levels of reads and writes. `local` is this replica alone, `one` adds one other, `quorum` is more than half of
+ * the scope's replicas, and `all` is every replica.
+ */
 export interface Consistency {
   /** The replicas that `recall` syncs with first, unless the request has a `level`. Default: `local`. */
   readonly read?: 'local' | memory.ConsistencyLevel;

@@ -1,4 +1,7 @@
-/** The vectors of an open memory: follows its commits, and searches them if a model is configured. */
+/**
+ * Wires up the embedding vectors of an open memory: keeps them in step with its commits, and searches them if a model is
+ * configured.
+ */
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../core/kernel/index.ts';
@@ -10,14 +13,17 @@ import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, Tracker, t
 import type { MemoryOptions } from './options.ts';
 
 export class Vectors {
-  /** It runs without a model too, so that vectors are always deleted with their memories. */
+  /** Applies commits to the vector file. It runs without a model too, so that vectors are always deleted with their memories. */
   readonly follower: Tracker;
   /** The semantic search of a recall: the caller's own, or the built-in one. */
   readonly similar: Similar | undefined;
   readonly #semantic: SemanticIndex | null;
   readonly #closing = new AbortController();
 
-  /** Opens nothing. @throws InvalidOptionError */
+  /**
+   * Validates the options, but opens no file.
+   * @throws InvalidOptionError
+   */
   constructor(
     { home, embeddings, embeddingLimits, similar, brief = false }: MemoryOptions,
     files: TrackerOptions,
@@ -43,7 +49,10 @@ export class Vectors {
     this.similar = similar ?? this.#semantic ?? undefined;
   }
 
-  /** Call it once the store is held. @throws NewerFormatError */
+  /**
+   * Opens the vector file. Call it once this process has locked the memory's store.
+   * @throws NewerFormatError
+   */
   start(): void {
     this.follower.start();
     this.#semantic?.wake();
@@ -58,13 +67,15 @@ export class Vectors {
     );
   }
 
-  /** Resolves when the vectors of deleted memories have left the file. */
+  /** Resolves when the vectors of deleted memories have been removed from the file. */
   async scrub(): Promise<void> {
     await this.follower.scrub();
     this.#semantic?.wake();
   }
 
-  /** Call it after the last commit. It abandons a request in progress, and the next opening continues. */
+  /**
+   * Call it after the last commit. An embedding request in progress is abandoned, and is repeated when the memory is next opened.
+   */
   close(): Promise<void> {
     this.#closing.abort(new Error('the memory is closed'));
     return this.follower.close();

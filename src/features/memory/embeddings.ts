@@ -1,4 +1,4 @@
-/** The options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
+/** The memory options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
 import { localProvider, localReranker } from './io/models/local-models.ts';
 import type { Rerank } from './io/recall/rerank.ts';
@@ -38,7 +38,7 @@ export interface LocalEmbeddings extends Pick<EmbeddingsOptions, 'timeoutMs' | '
  */
 export type Reranker = boolean | string | ((query: string, texts: readonly string[]) => Promise<readonly number[]>);
 
-/** The source of embeddings for semantic recall. `false` turns it off, whatever the environment says. */
+/** The source of embeddings for semantic recall. `false` turns it off, regardless of environment variables. */
 export type Embeddings = EmbeddingsOptions | LocalEmbeddings | EmbeddingModel | false;
 
 /** A rule whose message does not quote the value, which may be or contain a secret. */
@@ -91,7 +91,10 @@ export const anEmbeddings: OptionRule = (value, name) => {
     : `"${name}" takes no url or apiKey with an AI SDK model, which has its own`;
 };
 
-/** Resolves a checked option. Null if semantic recall is off. @throws InvalidOptionError for an invalid environment variable. */
+/**
+ * Resolves a validated `embeddings` option. Returns null if semantic recall is off.
+ * @throws InvalidOptionError for an invalid environment variable.
+ */
 export function embedderOptions(embeddings: Embeddings = fromEnvironment(process.env)): EmbedderOptions | null {
   if (embeddings === false) return null;
   const options: EmbeddingsOptions | LocalEmbeddings = isModel(embeddings) ? { model: embeddings } : embeddings;
@@ -109,6 +112,7 @@ function providerOf({ url, model, apiKey = '' }: EmbeddingsOptions): Provider {
   return typeof model === 'string' ? endpointProvider(String(url), model, apiKey.trim()) : sdkProvider(model);
 }
 
+/** Parses an environment variable as off (false), on with the default model (true), or a model name. */
 function modelIn(variable = ''): boolean | string {
   return /^(?:|0|false|off|no)$/i.test(variable) ? false : /^(?:1|true|on|yes)$/i.test(variable) || variable;
 }

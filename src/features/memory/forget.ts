@@ -1,4 +1,4 @@
-/** Erases several memories and reports what was reached and what was not. */
+/** Erases several memories and reports which memories and copies were erased, and where their text remains. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../core/contracts/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
@@ -8,7 +8,8 @@ import { removeProposals, type Unlearned } from './unlearned.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
-const [PENDING_MS, PENDING_POLLS] = [100, 20]; // a running fleet deletes a request a moment after it is stored or abandoned
+// A running fleet deletes a pending `ctx.learn` shortly after storing or abandoning it.
+const [PENDING_MS, PENDING_POLLS] = [100, 20];
 
 /** The result of `Memory.forget`. Everything that was asked for is erased on this replica if `missing` and `kept` are empty. */
 export interface Erasure {
@@ -69,12 +70,15 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   };
 }
 
-/** Complete once the memory has settled. */
+/** Reads the report of an erasure. It is complete once `Memory.settled` has resolved. */
 export function erasureReport(records: MemoryRecords, id: string): ErasureReport {
   return (records.get(ERASURE_TABLE, id) as ErasureReport | null | undefined) ?? { copies: 0, kept: [], recipients: [] };
 }
 
-/** `texts`: by the id of the erased memory. */
+/**
+ * Reports erased memories whose text is also in a fleet's pending `ctx.learn`, after waiting briefly for those to clear. `texts`
+ * is keyed by memory id.
+ */
 async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string, string>): Promise<readonly KeptMemory[]> {
   for (let polls = 0; texts.size > 0; polls++) {
     const requests = await unlearned();
@@ -98,7 +102,7 @@ function withText(records: MemoryRecords, texts: readonly string[]): readonly st
   return ids;
 }
 
-/** Returns the test of whether a text is one of these, or quotes one. */
+/** Returns a predicate for whether a text equals or quotes one of these, ignoring case and spacing. */
 export function repeating(texts: readonly string[]): (text: string) => boolean {
   const whole = new Set(texts.map(comparable));
   const quotes = [...whole].filter(({ length }) => length >= QUOTE_CHARS_MIN);

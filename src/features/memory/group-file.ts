@@ -1,4 +1,7 @@
-/** The consensus group of a memory: checks its definition, and keeps it in `memory/<name>.group` so that every process applies it. */
+/**
+ * Validates the definition of a memory's consensus group, and stores it in `memory/<name>.group` so that every process that opens
+ * the memory applies it.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryConsensus } from '../../core/contracts/index.ts';
@@ -15,7 +18,7 @@ import type { MemoryOptions } from './options.ts';
 const VERSION = 1;
 const PBFT_MEMBERS_MIN = 4;
 
-/** Why these members cannot form the group, or null. */
+/** Returns why a group of this size and quorum is invalid, or null if it is valid. */
 export function groupProblem(protocol: ConsensusGroup['protocol'], size: number, quorum?: number): string | null {
   if (size > memoryConsensus.MEMBERS_MAX)
     return `a consensus group has at most ${memoryConsensus.MEMBERS_MAX} members, got ${size}`;
@@ -45,7 +48,9 @@ export function readGroup(home: string, name: string): Group | null {
   }
 }
 
-/** Stores the group on first use. Another group later is refused: its members would not know what this one has decided. */
+/**
+ * Stores the group on first use. A different group is rejected later, because its members would not know this one's decisions.
+ */
 export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
   const group = groupOf(given);
   if (memberIndex(group, address, keys.publicKey) === -1)

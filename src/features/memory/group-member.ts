@@ -1,4 +1,6 @@
-/** Opens a memory as a member of its consensus group. */
+/**
+ * The steps of opening a memory that apply if it belongs to a consensus group, whose members must agree on universal memories.
+ */
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { engineProblem } from './activities.ts';
@@ -9,7 +11,7 @@ import { joinGroup, readGroup } from './group-file.ts';
 import type { MemoryIdentity } from './keys.ts';
 import type { CheckedOptions } from './options.ts';
 
-/** The memory's group, and the options with the defaults that a member needs. */
+/** Returns the memory's group, if any, and the options with the defaults that a member needs to reach the others. */
 export function withGroup(
   given: CheckedOptions,
   identity: MemoryIdentity,
@@ -23,6 +25,7 @@ export function withGroup(
   if (nats === undefined)
     return { group, options: peers === undefined && bus === undefined && !brief ? { ...given, peers: 'machine' } : given };
   if (group.protocol !== 'raft') return { group, options: given };
+  // For Raft, the JetStream stream needs 1, 3 or 5 replicas to cover the quorum.
   const copies = group.quorum > 3 ? 5 : group.quorum > 1 ? 3 : 1;
   const place = typeof nats === 'string' ? { servers: nats } : nats;
   return { group, options: { ...given, nats: { ...place, copies: place.copies ?? copies } } };

@@ -1,4 +1,4 @@
-/** The Prometheus metrics of a memory. */
+/** The Prometheus metrics of a memory's replication and conflicts. */
 import { Metrics } from '../../runtime/embedded/index.ts';
 
 const COUNTERS = [

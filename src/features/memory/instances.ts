@@ -1,6 +1,6 @@
 /**
- * Makes the instances of one agent replicas of each other. Each host announces itself in the coordination store that it shares with
- * the others, and adds every host that announced the same agent to the agent's scope and to `universal`.
+ * Makes the running instances of one agent replicate each other's memory. Each host announces itself in the shared coordination
+ * store, and adds every host that announced the same agent as a replica of the agent's scope and of `universal`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -18,7 +18,7 @@ const PREFIX = 'memory/instance/';
 const REFRESH_MS = 1000;
 
 interface Announcement {
-  /** A hash, because the coordination store is not encrypted. */
+  /** A hash of the agent's name, because the coordination store is not encrypted. */
   readonly agent: string;
   readonly address: string;
   readonly key: string;
@@ -27,7 +27,7 @@ interface Announcement {
   readonly authors: readonly (readonly string[])[];
 }
 
-/** Resolves once this host is announced. Returns the function that stops following the other instances. */
+/** Announces this host and watches for the others. Resolves, once it is announced, with a function that stops watching. */
 export async function followInstances(
   opened: Memory,
   register: Register,
@@ -63,11 +63,11 @@ export async function followInstances(
 
   const adopt = async (other: Announcement): Promise<void> => {
     if (other.agent !== own.agent || other.address === address) return;
-    if (nats === undefined && !existsSync(join(home, 'hosts', idOf(other.address)))) return; // it was deleted
+    if (nats === undefined && !existsSync(join(home, 'hosts', idOf(other.address)))) return; // that host's directory was deleted
     for (const [i, scope] of scopes.entries()) {
       // oxlint-disable-next-line no-await-in-loop -- each is one commit
       await opened.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
-        // A region or a policy keeps this scope from the other instance, and the ledger records why.
+        // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
         if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
       });
     }
@@ -76,10 +76,10 @@ export async function followInstances(
   const unwatch = register.watch(PREFIX, ({ value }) => {
     if (value !== null) void enqueue(() => adopt(JSON.parse(value) as Announcement));
   });
-  // A sync with a third replica adds authors, whose operations the other instances must accept too.
+  // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
   const timer = setInterval(() => void enqueue(announce), REFRESH_MS).unref();
   await enqueue(announce);
-  await queue; // the instances that the watch has reported meanwhile
+  await queue; // wait for the instances that the watch has reported so far
   return () => {
     isStopped = true;
     clearInterval(timer);
@@ -87,7 +87,7 @@ export async function followInstances(
   };
 }
 
-/** False if the key changed at the same time. */
+/** Writes a key by compare-and-swap. Returns false if it was changed concurrently. */
 function put(register: Register, key: string, value: string): Promise<boolean> {
   return new Promise((resolve, reject) =>
     register.read(key, (error, entry) => {

@@ -1,4 +1,4 @@
-/** Recall: searching the index and ranking the results. */
+/** The entry point of the memory's search adapters: the keyword index, embeddings, ranking and local models. */
 export { MemoryIndex } from './recall/memory-index.ts';
 export type { Rerank } from './recall/rerank.ts';
 export { recall } from './recall/search.ts';

@@ -9,7 +9,7 @@ import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
 /** Both have 23 million parameters and the Apache licence, and answer within a second on two cores. */
 const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
-export const RERANK_MS = 9000; // with the longest wait for embeddings, below the 30 s of a recall
+export const RERANK_MS = 9000; // together with the longest wait for embeddings, this stays below a recall's 30 s timeout
 const IDLE_MS = 600_000;
 
 export interface ModelRequest {
@@ -20,7 +20,7 @@ export interface ModelRequest {
   readonly cache: string;
   readonly texts: readonly string[];
   readonly query?: string;
-  /** The caller stops waiting at this time, so that later work would only delay other requests. */
+  /** The caller's deadline. Work after it is abandoned, because it would only delay other requests. */
   readonly until?: number;
 }
 
@@ -48,7 +48,10 @@ export function localReranker(given: true | string): (query: string, texts: read
     (await ask({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
 }
 
-/** A mistyped path must not be sent to the hub as a name. */
+/**
+ * Resolves a model option to a Hugging Face name or an absolute path. A value that looks like a local path is never sent to the
+ * hub, even if it does not exist.
+ */
 function modelOf(task: ModelRequest['task'], given: true | string): string {
   if (given === true) return DEFAULT_MODELS[task];
   return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given)) ? given : resolve(given);
@@ -81,7 +84,7 @@ class ModelProcess {
     });
     this.#child.on('error', (error) => this.#end(error.message));
     this.#child.on('exit', (code, signal) => this.#end(`its process ended with ${signal ?? code}`));
-    // Every caller waits under a timer, which keeps the program running.
+    // The child need not keep the program alive, because every caller has a timeout timer that does.
     this.#child.unref();
     this.#child.channel?.unref();
   }

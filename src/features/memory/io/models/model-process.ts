@@ -1,4 +1,7 @@
-/** The process that runs local models. Inference blocks its thread, and a fault in native code must not end a fleet. */
+/**
+ * The child process that runs local embedding and reranking models. It is separate because inference blocks its thread, and a
+ * crash in native code must not take down a fleet.
+ */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join } from 'node:path';
@@ -21,13 +24,14 @@ interface Transformers {
   pipeline(task: string, model: string, options: object): Promise<(texts: readonly string[], options: object) => Promise<Tensor>>;
 }
 
-/** Returns one row for each text. */
+/** Returns one row of numbers for each text: its embedding, or its reranking logits. */
 type Model = (texts: readonly string[], query: string) => Promise<number[][]>;
 
 const models = new Map<string, Promise<Model>>();
 
-process.on('disconnect', () => process.kill(process.pid, 'SIGKILL')); // nothing is left to save, and a download would delay the end
-process.on('SIGINT', () => {}); // a terminal sends it to the whole group, while the parent still drains
+// There is nothing to save, and a download would delay the exit.
+process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
+process.on('SIGINT', () => {}); // a terminal sends it to the whole process group, but the parent may still need this process
 process.on('message', (request: ModelRequest) => {
   const reply = (answer: ModelAnswer): unknown => process.connected && process.send!(answer);
   run(request).then(
@@ -44,7 +48,7 @@ async function run(request: ModelRequest): Promise<number[][]> {
     models.delete(name);
     throw error;
   });
-  // A batch is padded to its longest text.
+  // Sort by length, because each batch is padded to its longest text.
   const order = [...texts.keys()].toSorted((a, b) => texts[a]!.length - texts[b]!.length);
   const rows: number[][] = [];
   for (let at = 0; at < order.length; at += BATCH) {
@@ -76,7 +80,7 @@ async function load({ task, model, cache }: ModelRequest): Promise<Model> {
   };
 }
 
-/** Beside Skein, or in the project that a global `skein` runs in. */
+/** Loads the optional package from Skein's own dependencies, or from the current project if `skein` is installed globally. */
 function transformers(): Transformers {
   for (const base of [import.meta.url, join(process.cwd(), 'package.json')])
     try {

@@ -1,11 +1,14 @@
-/** Compounds without a dictionary: the words of the index serve as one. */
+/** Matches compound words, as in German, for keyword search. The words in the search index serve as the dictionary. */
 import { stem } from './stem.ts';
 import { LONG } from './terms.ts';
 
 const PART_MIN = 4;
-const COMPOUNDS_MAX = 500; // a part of more words than this is an affix
+const COMPOUNDS_MAX = 500; // a part that occurs in more words than this is treated as an affix
 
-/** The terms that have `word` as a part: `Produktionsdatenbank` for `Datenbank`. `longTerms` is separated by spaces. */
+/**
+ * Returns the index terms that contain `word` as a part, such as `Produktionsdatenbank` for `Datenbank`. `longTerms` lists the
+ * candidates, separated by spaces.
+ */
 export function compoundsWith(word: string, longTerms: string): readonly string[] {
   if (!/^\p{L}{4,40}$/u.test(word)) return [];
   const root = stem(word);
@@ -16,7 +19,7 @@ export function compoundsWith(word: string, longTerms: string): readonly string[
   for (let at = longTerms.indexOf(start); at >= 0; at = longTerms.indexOf(start, at + 1)) {
     const head = longTerms.slice(longTerms.lastIndexOf(' ', at) + 1, at);
     const tail = longTerms.slice(at, longTerms.indexOf(' ', at));
-    // `port` is no part of `support`, nor `cover` of `recovery`.
+    // Reject a short prefix: `port` is not a part of `support`, nor `cover` of `recovery`.
     if (head.length > 0 && head.length < (word.length > PART_MIN + 1 ? 3 : PART_MIN)) continue;
     const isInside = tail.startsWith(part) && (word.length > PART_MIN || tail.length - part.length >= 3);
     const isLast = head !== '' && stem(head + word) === head + tail;
@@ -25,7 +28,10 @@ export function compoundsWith(word: string, longTerms: string): readonly string[
   return found.size > COMPOUNDS_MAX ? [] : [...found];
 }
 
-/** The known words that `word` consists of, or none. An ending of up to two letters may be left over, as in `Datenbanken`. */
+/**
+ * Splits a compound into known words, or returns an empty list. An ending of up to two letters may be left over, as in
+ * `Datenbanken`.
+ */
 export function splitCompound(word: string, isKnown: (part: string) => boolean, partsMax = 3): readonly string[] {
   if (!/^\p{L}{6,48}$/u.test(word)) return [];
   for (let length = word.length - 1; length >= PART_MIN; length--) {
@@ -41,7 +47,7 @@ export function splitCompound(word: string, isKnown: (part: string) => boolean, 
     }
   }
   if (partsMax <= 2) return [];
-  // With one unknown part, the known one has to be long, so that it is no coincidence.
+  // Accept a single known part only if it is long enough not to be a coincidence.
   for (let length = word.length - PART_MIN; length >= 7; length--) {
     const part = [word.slice(0, length), word.slice(-length)].find(isKnown);
     if (part !== undefined) return [part];

@@ -1,4 +1,7 @@
-/** What the index keeps of a memory: its terms, and marks for what it is filtered and weighted by. */
+/**
+ * Converts a memory (`engram`) to the tokens that the full-text index stores: its terms, and synthetic tokens for filtering and
+ * weighting. The filter tokens are called marks.
+ */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { memory } from '../../../../core/contracts/index.ts';
@@ -6,9 +9,9 @@ import { termsOf } from './terms.ts';
 
 type Engram = memory.EngramRecord;
 
-/** The index knows only which of these counts a term reaches in a memory. */
+/** Term frequency thresholds. The index stores only which of these a term reaches in a memory. */
 export const FREQUENCIES: readonly number[] = [2, 3, 4, 6, 10];
-/** Starts a term that says whose memory it is or what it is about. */
+/** The prefix of a term from the memory's author, subject or label. */
 export const TOPIC = '^';
 /** The speaker of a transcript line or the heading of a note: `Ann: ...`, `postgres: ...`. */
 const LABEL = /^[^\s:]{1,32}(?: [^\s:]{1,32}){0,2}(?=: |：)/u;
@@ -41,18 +44,21 @@ export function repeated(term: string, count: number): string {
   return `=${count}=${term}`;
 }
 
-/** Equal for the memories of one conversation, and null for others: lines that name their speaker, episodes, or what has a tag for it. */
+/**
+ * Returns a key that is equal for the memories of one conversation, or null if the memory is not part of one. It is if it has a
+ * `conversation:` tag, is an episode, or starts with a speaker's name.
+ */
 export function conversationOf({ text, type, tags }: Engram): string | null {
   const declared = tags.find((tag) => tag.startsWith('conversation:'));
   return declared ?? (type === 'episodic' || LABEL.test(text) ? JSON.stringify(tags.toSorted()) : null);
 }
 
-/** Changes whenever the memory has to be indexed again. */
+/** Returns a checksum that changes whenever the memory has to be indexed again. */
 export function fingerprintOf(engram: Engram): number {
   return crc32([searchableText(engram), engram.author, engram.changed, ...marksOf(engram)].join('\n')) | 0;
 }
 
-/** Equal for duplicates: memories that differ at most in case, spacing, tags and who learned them when. */
+/** Returns a hash that is equal for duplicates: memories that differ at most in case, spacing, tags, author and time. */
 export function contentOf({ text, subject, relation, object, events, values }: Engram): number {
   const wording = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
   const said = [
@@ -66,12 +72,18 @@ export function contentOf({ text, subject, relation, object, events, values }: E
   return hash('sha256', said.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
 }
 
-/** Marks can collide, so whoever finds a memory by one checks its record. */
+/**
+ * Returns the filter token for a scope, tag or link target. Tokens can collide, so the caller must check each match against its
+ * record.
+ */
 export function markOf(kind: 'scope' | 'tag' | 'link', name: string): string {
   return `@${kind[0]}${crc32(name).toString(36)}`;
 }
 
-/** `hour` counts from the epoch. Hours, unlike days, are the same in most time zones. */
+/**
+ * Returns the filter token for an hour, counted from the Unix epoch. Hours, unlike days, have the same boundaries in most time
+ * zones.
+ */
 export function hourMark(hour: number): string {
   return `@h${hour}`;
 }

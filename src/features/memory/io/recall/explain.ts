@@ -1,4 +1,4 @@
-/** The text of a recall's answer: each result with the reason that it is there. */
+/** Formats the results of a recall, each with an explanation of why it was found. */
 import { memory } from '../../../../core/contracts/index.ts';
 import type { Result } from './selection.ts';
 
@@ -11,7 +11,7 @@ export interface Explained extends Result {
 
 export function remembered({ engram, copies, confidence, authors, why }: Explained, now: number): memory.Remembered {
   const { id, scope, type, author, status, origin, at, contested, values } = engram;
-  // An agent that accepted another's memory is the author of the copy.
+  // An accepted copy has its recipient as the author, so take the original agent from its origin.
   const [, from, whose] = /^(agent:[^/]*\/([^#]*))/.exec(status === 'reported' ? (origin ?? '') : '') ?? [];
   const more = [
     ...(authors > 1 ? [`${authors} agents agree`] : []),
@@ -45,7 +45,10 @@ export function clipped(text: string, charsMax: number): string {
   return text.length <= charsMax ? text : `${text.slice(0, charsMax - 1).replace(/[\ud800-\udbff]$/, '')}…`;
 }
 
-/** Puts a fact first if the text does not state it. Relations other than `is` come from programs, which write their own text. */
+/**
+ * Returns the text, prefixed with its `is` fact if the text does not state it. Other relations come from programs, which write
+ * their own text.
+ */
 function told({ text, subject, relation, object }: memory.EngramRecord): string {
   if (relation !== 'is' || object === null || text.toLowerCase().includes(object.toLowerCase())) return text;
   return `${subject ?? 'it'} is ${object}: ${text}`;

@@ -1,19 +1,23 @@
 /**
- * Merges the ranking by words with the ranking by meaning, by weighted reciprocal rank (Cormack, Clarke and Büttcher, 2009). Scores
- * of the two are not comparable, so only ranks count.
+ * Merges the keyword ranking with the semantic ranking by weighted reciprocal rank fusion (Cormack, Clarke and Büttcher, 2009).
+ * Their scores are not comparable, so only ranks are used.
  */
 
-/** The usual 60 suits long lists. With ten results it would put anything that both lists have above the best of either. */
+/**
+ * The usual constant, 60, suits long lists. With ten results it would rank anything that is in both lists above the best of
+ * either.
+ */
 const RANK_OFFSET = 2;
 const AGREEMENT_DEPTH = 5;
 /** The weight of the semantic list when it disagrees with word matches that cover the whole query. */
 const DOUBTED_WEIGHT = 0.3;
 
 /**
- * Returns the items of both lists, best first. `coverage` is the share of the query, from 0 to 1, that the best word match has.
+ * Returns the items of both lists, best first. `coverage` is the share of the query, from 0 to 1, that the best keyword match
+ * contains.
  *
- * A semantic list that knows none of the best word matches is either poor or the only one that understood the query. The more of
- * the query the words cover, the likelier it is poor, and the less it weighs.
+ * If the top semantic results include none of the top keyword matches, the semantic list is either poor or the only one that
+ * understood the query. The higher the coverage, the more likely it is poor, so the less weight it gets.
  */
 export function fuse<T>(byWords: readonly T[], byMeaning: readonly T[], coverage: number): readonly T[] {
   const best = new Set(byWords.slice(0, AGREEMENT_DEPTH));
