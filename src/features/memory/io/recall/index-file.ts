@@ -1,6 +1,6 @@
 /**
- * The SQLite tables of the search index: a contentless FTS5 table of terms, and one small row for each memory. A memory's row id is
- * a serial number followed by four bits for its length, so a list of row ids is enough to compute BM25.
+ * The SQLite tables of the memory's keyword index: a contentless FTS5 table of terms, and one small row for each memory. A
+ * memory's row id is a serial number followed by four bits for its length class, so a list of row ids is enough to compute BM25.
  */
 import { rmSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
@@ -9,7 +9,7 @@ import { checkFileFormat, NewerFormatError } from '../../../../runtime/embedded/
 import { contentOf, documentOf, fingerprintOf } from './document.ts';
 import { LONG } from './terms.ts';
 
-const LAYOUT = 5; // an older file is rebuilt, a newer one refused
+const LAYOUT = 5; // the file format version; an older file is rebuilt, and a newer one rejected
 export const LENGTH_CLASSES = 16;
 const CLASSES_PER_DOUBLING = 1.4;
 const ENTRY = 'SELECT entry.row, entry.id, content, changed FROM';
@@ -36,7 +36,7 @@ const SCHEMA = `
 export interface Entry {
   readonly row: number;
   readonly id: string;
-  /** Equal for duplicates. */
+  /** A hash of the content, which is equal for duplicates. */
   readonly content: number;
   readonly changed: number;
 }
@@ -44,7 +44,7 @@ export interface Entry {
 export interface Corpus {
   readonly entries: number;
   readonly averageLength: number;
-  /** No other scope has entries, so a search needs no filter. */
+  /** Whether no other scope has entries, so that a search needs no scope filter. */
   readonly isWhole: boolean;
 }
 
@@ -71,7 +71,10 @@ export class IndexFile {
   readonly #statements = new Map<string, StatementSync>();
   #longTerms: { readonly all: Set<string>; text: string } | null = null;
 
-  /** Replaces a file of an older layout. A null `path` keeps the index in RAM. @throws NewerFormatError */
+  /**
+   * Opens the index, replacing a file of an older layout. A null `path` keeps it in RAM.
+   * @throws NewerFormatError
+   */
   constructor(path: string | null) {
     this.#database = openDatabase(path);
   }
@@ -84,7 +87,9 @@ export class IndexFile {
     return Number(this.#sql('SELECT max(row) AS row FROM entry').get()!['row']);
   }
 
-  /** The terms that may be compounds, with a space before and after each. It can list terms that no memory has any more. */
+  /**
+   * The terms that may be compound words, with a space before and after each. It can include terms that no memory has any more.
+   */
   get longTerms(): string {
     if (this.#longTerms === null) {
       const sql = `SELECT group_concat(substr(term, 2), ' ') AS terms FROM vocabulary WHERE term >= ? AND term <= ?`;
@@ -94,7 +99,10 @@ export class IndexFile {
     return this.#longTerms.text;
   }
 
-  /** Stores or removes memories in one transaction. `position` is null while the index is incomplete. */
+  /**
+   * Stores or removes (null) memories in one transaction. `position` identifies the last commit of the memory's store that the
+   * index reflects, and is null while the index is incomplete.
+   */
   update(changes: Iterable<readonly [string, memory.EngramRecord | null]>, position: string | null): void {
     this.#database.exec('BEGIN');
     try {
@@ -140,7 +148,7 @@ export class IndexFile {
     return JSON.parse(String(this.#sql(sql).get(match)!['rows'])) as number[];
   }
 
-  /** In the order given. */
+  /** Returns the entries with these row ids, in the order given. */
   entriesAt(rows: readonly number[]): readonly Entry[] {
     return this.#entries(`${ENTRY} json_each(?) CROSS JOIN entry ON row = value`, JSON.stringify(rows));
   }
@@ -163,7 +171,10 @@ export class IndexFile {
     );
   }
 
-  /** Rewrites the terms without those of removed memories. Returns false if another connection kept the old pages in the log. */
+  /**
+   * Rewrites the index so that no terms of removed memories remain. Returns false if another connection kept the old pages in the
+   * write-ahead log.
+   */
   scrub(): boolean {
     this.#longTerms = null;
     this.#database.exec("INSERT INTO words (words) VALUES ('optimize'); VACUUM");
@@ -178,7 +189,7 @@ export class IndexFile {
     const { tokens, length } = documentOf(engram);
     const lengthClass = Math.min(LENGTH_CLASSES - 1, Math.round(Math.log2(Math.max(1, length)) * CLASSES_PER_DOUBLING));
     const row = serial * LENGTH_CLASSES + lengthClass;
-    // RETURNING would open a savepoint, at which FTS5 writes a segment.
+    // Insert and select separately, because RETURNING would open a savepoint, at which FTS5 writes a segment.
     this.#sql('INSERT OR IGNORE INTO scope (name, entries, length) VALUES (?, 0, 0)').run(engram.scope);
     const scope = Number(this.#sql('SELECT id FROM scope WHERE name = ?').get(engram.scope)!['id']);
     this.#count(scope, 1, row);

@@ -1,8 +1,11 @@
-/** Reads a query as keywords: what each stands for in the index, and what to try if no memory has it. */
+/**
+ * Parses a recall query into keywords. Each keyword has the full-text expressions that match it, and fallbacks to try if no
+ * memory does.
+ */
 import { bigramsOf, chunksOf, isHangul, joined, LONG, termOf, type Word, wordsOf } from './terms.ts';
 import { allOf, anyOf } from './index-file.ts';
 
-/** They are indexed, but searched for only if the query has nothing else. */
+/** Stop words are indexed, but searched for only if the query has nothing else. */
 const STOP_WORDS = new Set(
   `a about also am an and any are as at be been being but by can could did do does for from had happened has have he her hers him his
   how i if in into is it its me my of on or our please she should so some than that the their them then there these they this those to
@@ -13,31 +16,31 @@ const STOP_WORDS = new Set(
   のは でも たい こと について ください ている
   무엇 어디 언제 누구 어떻게 왜 뭐 은 는 이 가 을 를 의 에 에서 로 으로 와 과 도`.split(/\s+/),
 );
-/** Verb endings and single-character particles, as the segmenter splits them off. */
+/** Japanese verb endings and single-character particles, as the segmenter splits them off. */
 const KANA_GRAMMAR = /^(?:\p{sc=Hira}|っ.|.{0,2}(?:ます|ました|ません|です|でした)か?)$/u;
-/** In capitals these are names: `US`, `IT`. */
+/** Stop words that are names when written in capitals, such as `US` and `IT`. */
 const ACRONYM = /^(?:US|IT|WHO|AM|DES|LA|UN|EST|ET|AS)$/;
 const KOREAN_PARTICLE = /(?<=.)(?:에서|에게|한테|으로|부터|까지|처럼|보다|이랑|[은는이가을를의에로와과도만랑])[은는도만의]?$/;
-/** What a prefix may stop in the middle of, while the index has the stem without it. */
+/** Endings that complete a prefix query. The prefix may end inside a suffix that stemming has removed from the indexed term. */
 const ENDINGS = ['', 'e', 'd', 'g', 'n', 't', 'y', 'ed', 'ng', 'on', 'nt', 'ing', 'ion', 'ent', 'tion'];
 
 export interface Form {
   /** An FTS5 expression. */
   readonly match: string;
-  /** 1 for the keyword itself, less for what only resembles it. */
+  /** 1 for the keyword itself, and less for a variant. */
   readonly weight: number;
 }
 
 export interface Keyword {
-  /** As the query has it, in lower case. */
+  /** The keyword as written in the query, in lower case. */
   readonly text: string;
   readonly forms: readonly Form[];
-  /** Set if it is a single word of a script with spaces: in lower case, without accents. */
+  /** The word in lower case without accents. Set only for a single word in a script that uses spaces. */
   readonly word?: string;
   /** Searched for instead if no memory matches any form. */
   readonly fallback?: readonly Keyword[];
   readonly isAcronym?: boolean;
-  /** It only adds to the score of other keywords, and is not reported. */
+  /** Whether it is a combination of other keywords. It only adds to their score, and is not reported. */
   readonly isPhrase?: boolean;
 }
 
@@ -88,7 +91,7 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   if (ACRONYM.test(text)) return { ...whole, isAcronym: true };
   if (parts.length > 0) {
     const spelledOut = { match: allOf(parts.map(termOf)), weight: 0.6 };
-    // `utf8` says nothing about other memories with an 8.
+    // Do not search for the parts separately: `utf8` should not match every memory that has an 8.
     if (parts.length === 2 && parts.some((part) => /^\d/.test(part))) {
       return { ...whole, fallback: [{ text: whole.text, forms: [spelledOut] }] };
     }
@@ -101,7 +104,7 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
     : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
   const forms = spelled === folded ? whole.forms : [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }];
   if (!/^\p{Lu}\p{Ll}{3}/u.test(text)) return { ...whole, forms };
-  // It may be a German noun.
+  // A capitalized word may be a German noun, so fall back to its plural forms.
   const plurals = anyOf(['n', 'en', 'er'].map((ending) => termOf(folded + ending)));
   return { ...whole, forms, fallback: [{ text: whole.text, forms: [{ match: plurals, weight: 1 }] }] };
 }
@@ -112,10 +115,13 @@ function prefixKeyword({ text, folded }: Word): Keyword {
   return { text: `${text.toLowerCase()}*`, forms: [{ match, weight: 1 }] };
 }
 
-/** Chinese, Japanese and Thai. Memories are indexed by pairs of characters, so a word is found however they would be segmented. */
+/**
+ * Splits Chinese, Japanese or Thai text into keywords. Memories are indexed by character pairs, so a match does not depend on how
+ * they would be segmented.
+ */
 function* segmented(run: string): Generator<Keyword, void> {
   segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
-  // The segmenter's time grows with the square of the length.
+  // Segment in pieces, because the segmenter takes quadratic time.
   const words = run.match(/.{1,500}/gu)!.flatMap((piece) => Array.from(segmenter!.segment(piece), ({ segment }) => segment));
   for (const word of words) {
     const bare = word.replace(/(?<=..)ー$/u, '');
@@ -129,20 +135,23 @@ function* segmented(run: string): Generator<Keyword, void> {
       fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })),
     };
   }
-  // The dictionary splits names and technical terms, whose pieces should be adjacent.
+  // The segmenter splits names and technical terms, so reward memories in which neighbouring words are adjacent.
   for (const [i, word] of words.slice(1).entries()) {
     if ([words[i]!, word].some((each) => STOP_WORDS.has(each) || KANA_GRAMMAR.test(each))) continue;
     yield { text: words[i] + word, forms: [{ match: substring(words[i] + word), weight: 1 }], isPhrase: true };
   }
-  // A word in hiragana that the dictionary lacks would be taken for particles.
+  // Also search for a hiragana run as a whole, because the segmenter splits an unknown word into what look like particles.
   if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: run, forms: [{ match: substring(run), weight: 1 }] };
 }
 
-/** A word is followed by particles or verb endings, so ever shorter beginnings of it are tried. */
+/**
+ * Builds a Korean keyword. Particles and verb endings are attached to the word, so shorter and shorter prefixes are the
+ * fallbacks.
+ */
 function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
   const forms = [{ match: word.length === 1 ? anyOf([word]) : substring(word), weight: 1 }];
-  // One syllable may be left of a noun that only seems to end in a particle.
+  // A single remaining syllable gets less weight, because the noun may only seem to end in a particle.
   if (bare !== word)
     forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];

@@ -1,8 +1,11 @@
-/** Fits a query of any length into a message. */
+/** Shortens a recall query that exceeds the message size limit. */
 import { isShort } from '../../../../core/protocol/limits.ts';
 import { chunksOf } from './terms.ts';
 
-/** A request whose `text` is too long for a message keeps each distinct word once, which is all that a search reads. */
+/**
+ * If the request's `text` is too long, removes repeated words from it. That does not affect a keyword search, which uses each
+ * word once.
+ */
 export function withShortText<T>(request: T): T {
   const { text } = (request ?? {}) as { readonly text?: unknown };
   if (typeof text !== 'string' || isShort(text)) return request;
@@ -11,7 +14,7 @@ export function withShortText<T>(request: T): T {
     for (const chunk of chunksOf(text)) words.add(chunk.isPrefix ? `${chunk.text}*` : chunk.text);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    return request; // one word of megabytes overflows the regular expression; the contract refuses it and names the limit
+    return request; // a megabyte-long word overflows the regular expression; validation then rejects it and names the limit
   }
   return { ...request, text: [...words].join(' ') };
 }

@@ -1,4 +1,4 @@
-/** Looks up the keywords of a query and weighs each occurrence by BM25. */
+/** Looks up the keywords of a recall query in the full-text index, and scores each occurrence with BM25. */
 import { compoundsWith, splitCompound } from './compounds.ts';
 import { FREQUENCIES, hourMark, markOf, repeated, TOPIC } from './document.ts';
 import { anyOf, type Corpus, type IndexFile, LENGTH_CLASSES, lengthOf } from './index-file.ts';
@@ -7,12 +7,15 @@ import { type Period, periodOf } from './periods.ts';
 import { termOf } from './terms.ts';
 
 const K1 = 1.2;
-/** Among short memories a longer one usually says more. Among documents it is more often wordy, as BM25's usual value assumes. */
+/**
+ * BM25's length normalization `b`, interpolated by the average memory length. Among short memories, a longer one usually has more
+ * information. Among documents it is more often just wordy, as the usual 0.75 assumes.
+ */
 const [B_SHORT, B_LONG] = [0.4, 0.75];
 const [SHORT_TERMS, LONG_TERMS] = [40, 120];
 const COMPOUND_WEIGHT = 0.4;
 const FALLBACK_WEIGHT = 0.7;
-/** Keywords for which compounds and topics are looked up too. A longer query has enough exact matches. */
+/** Compounds and topics are looked up for only this many keywords. A longer query has enough exact matches. */
 const EXPANDED_MAX = 48;
 const HOUR_MS = 3_600_000;
 
@@ -37,7 +40,7 @@ export interface Matches {
   readonly unknown: readonly string[];
   /** The rarity of a keyword that no memory has. */
   readonly rarityMax: number;
-  /** For each keyword that is an author's name, a subject or a label: the rows of which it is. */
+  /** For each keyword that is an author's name, a subject or a label, the rows that have it in that role. */
   readonly topics: readonly (readonly number[])[];
   /** The rows that were learned in the period that the query names. */
   readonly dated: readonly number[];
@@ -50,18 +53,18 @@ export interface MatchRequest {
   readonly now: number;
 }
 
-/** Null if the query has no keywords. */
+/** Returns the matches, or null if the query has no keywords. */
 export function findMatches(file: IndexFile, request: MatchRequest): Matches | null {
   const keywords = keywordsOf(request.text);
   return keywords.length === 0 ? null : new Lookup(file, request).run(keywords, periodOf(request.text, request.now));
 }
 
-/** An FTS5 expression for the memories that have one of the marks. */
+/** Builds an FTS5 expression for the memories that have any of these scopes, tags or link targets. */
 export function markedWith(kind: 'scope' | 'tag' | 'link', names: readonly string[]): string {
   return anyOf(names.length === 0 ? ['@'] : names.map((name) => markOf(kind, name)));
 }
 
-/** The index of `row` in ascending `rows`, or -1. */
+/** Binary search for `row` in ascending `rows`. Returns its index, or -1. */
 export function placeOf(rows: readonly number[], row: number): number {
   for (let low = 0, high = rows.length - 1; low <= high;) {
     const middle = (low + high) >>> 1;
@@ -103,7 +106,7 @@ class Lookup {
     if (keywords.every(({ text }) => dateWords.has(text))) {
       matches.push({ text: period!.text, rarity: 1, ...this.#postings(dated, 1, 1), exact: dated, isPhrase: false });
     }
-    // `e-mail` has found `email`, so its pieces are not missing.
+    // If `e-mail` matched `email`, do not report its pieces as unknown.
     const pieces = new Set(matches.flatMap(({ text, isPhrase }) => (isPhrase ? text.split(/['’.-]/) : [])));
     return { matches, unknown: unknown.filter((text) => !pieces.has(text)), rarityMax: this.#rarity(0), topics, dated };
   }
@@ -133,7 +136,7 @@ class Lookup {
     return findAll(splitCompound(word, isKnown).map((part) => plainKeyword(part, part)));
   }
 
-  /** Whether only the request's tags keep it from matching. */
+  /** Whether the keyword would match if the request had no tag filter. */
   #isUntagged({ forms }: Keyword): boolean {
     return this.#filter !== this.#inScope && this.#file.rows(forms[0]!.match + this.#inScope).length > 0;
   }
@@ -162,7 +165,7 @@ function hoursOf({ from, to }: Period): string {
   return anyOf(Array.from({ length: Math.max(1, Math.ceil(to / HOUR_MS) - first) }, (_, i) => hourMark(first + i)));
 }
 
-/** A row that both have keeps its higher score. */
+/** Merges two posting lists. A row that is in both keeps its higher score. */
 function union(a: Postings, b: Postings): Postings {
   const rows: number[] = [];
   const scores: number[] = [];

@@ -1,6 +1,7 @@
 /**
- * Keeps the search index in step with the store. Commits are noted and indexed in batches. The store is the only source of truth:
- * an index that is missing, damaged or at another position is compared with it page by page, and only what differs is indexed.
+ * Keeps the keyword search index in step with the memory's store. Commits are buffered and indexed in batches. Each commit has a
+ * unique position, which the index saves. If the index is missing, damaged or at another position, it is compared with the store
+ * page by page, and only the differences are indexed.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
@@ -12,36 +13,37 @@ import { clearTermCache } from './terms.ts';
 
 const PAGE = 500; // memories compared in one turn of the event loop
 const NOTED_MAX = 2000;
-const DELAY_MS = 500; // after which a killed process leaves a current index behind
+// Buffered writes are indexed after this delay, so that even a killed process usually leaves a current index.
+const DELAY_MS = 500;
 /** SQLITE_ERROR (a missing table), SQLITE_CORRUPT, SQLITE_CONSTRAINT and SQLITE_NOTADB. */
 const DAMAGE = new Set([1, 11, 19, 26]);
 
 export interface MemoryIndexOptions {
-  /** Null keeps the index in RAM, where the first search builds it. */
+  /** The index file. Null keeps the index in RAM, where the first search builds it. */
   readonly path: string | null;
   readonly records: RecordSource;
-  /** Other derived data that follows the store's position. */
+  /** Other derived data that is notified of the store's commits. */
   readonly followers?: readonly Follower[];
 }
 
 export class MemoryIndex implements Follower {
   readonly #options: MemoryIndexOptions;
   #file: IndexFile | null = null;
-  /** The store's position before and after the noted writes. */
+  /** The store's position before the buffered writes. `#position` is the one after them. */
   #base: string | null = null;
   #position: string | null = null;
   readonly #noted = new Map<string, string | null>();
-  /** The last id that was compared with the store; null if the index is not being compared. */
+  /** The last id that was compared with the store, or null if no comparison is in progress. */
   #comparedUpTo: string | null = null;
   #timer: NodeJS.Timeout | null = null;
   #closed = false;
 
-  /** Touches no file: until this process holds the store, another one may be using the index. */
+  /** Opens no file, because another process may be using the index until this one has locked the store. */
   constructor(options: MemoryIndexOptions) {
     this.#options = options;
   }
 
-  /** Returns the store that the host has to commit to. */
+  /** Wraps the store so that the index sees its commits. The host must use the returned store. */
   follow(store: Store): Store {
     return trackPosition(store, [this, ...(this.#options.followers ?? [])]);
   }
@@ -59,7 +61,7 @@ export class MemoryIndex implements Follower {
     this.#schedule(DELAY_MS);
   }
 
-  /** The committed record. */
+  /** Reads a memory's committed record. */
   engram(id: string): memory.EngramRecord | null {
     return this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
   }
@@ -98,7 +100,7 @@ export class MemoryIndex implements Follower {
     clearTermCache();
   }
 
-  /** Indexes the noted writes and compares one page, if that is needed. Returns whether the index is current. */
+  /** Indexes the buffered writes and, during a comparison, one page of the store. Returns whether the index is current. */
   #step(): boolean {
     if (this.#closed) throw new Error('the memory is closed');
     try {
@@ -129,7 +131,9 @@ export class MemoryIndex implements Follower {
     return last;
   }
 
-  /** Returns whether there is more to do. A failure, such as a full disk, is reported by the next search. */
+  /**
+   * Runs a step and returns whether there is more to do. A failure, such as a full disk, is left for the next search to report.
+   */
   #tryStep(): boolean {
     try {
       return !this.#step();
@@ -150,7 +154,7 @@ export class MemoryIndex implements Follower {
     if (this.#options.path !== null) deleteIndexFile(this.#options.path);
   }
 
-  /** Drops the noted writes. The file's position tells the next step whether it missed any. */
+  /** Closes the file and drops the buffered writes. The file's position tells the next step whether it missed any. */
   #release(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;

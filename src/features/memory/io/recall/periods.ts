@@ -1,4 +1,4 @@
-/** Finds the day or month that a query names, in the local time zone. */
+/** Finds the day, week or month that a recall query names, in the local time zone. */
 
 const MONTHS = 'january february march april may june july august september october november december'.split(' ');
 const MONTH = `(${MONTHS.join('|')})`;
@@ -8,10 +8,10 @@ const WRITTEN = new RegExp(String.raw`\b(?:${DAY} (?:of )?)?${MONTH}(?: ${DAY})?
 const RELATIVE = /\b(?:today|yesterday|(?:this|last) (?:week|month)|(\d{1,3}) days? ago)\b/i;
 
 export interface Period {
-  /** As the query has it. */
+  /** The phrase as written in the query. */
   readonly text: string;
   readonly from: number;
-  /** Exclusive. */
+  /** The exclusive end, in milliseconds since the epoch. */
   readonly to: number;
 }
 

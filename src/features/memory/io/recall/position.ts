@@ -1,6 +1,6 @@
 /**
- * Tells data that is derived from the memories whether it is current. Each commit that changes a memory also stores a position
- * that no other commit has, in any copy of the store. An index that saved the same position has nothing to compare.
+ * Lets indexes that are derived from the memories tell whether they are current. Each commit that changes a memory also stores a
+ * position: a token that no other commit has, in any copy of the store. An index that saved the same position is up to date.
  */
 import { randomBytes } from 'node:crypto';
 import { memory } from '../../../../core/contracts/index.ts';
@@ -8,14 +8,15 @@ import type { RecordWrite, Store } from '../../../../core/ports/index.ts';
 
 const POSITION = { room: 'memory-index', table: 'position', key: memory.ENGRAM_TABLE, version: 1 } as const;
 
-/** Its methods must not throw. */
+/** Derived data that is notified of the store's commits. Its methods must not throw. */
 export interface Follower {
-  /** The store was opened or reloaded. `position` is null if it has none yet. */
+  /** Called when the store is opened or reloaded. `position` is null if it has none yet. */
   opened(position: string | null): void;
-  /** The writes to the table of memories, once they are durable and before the host learns of it. */
+  /** Called with the writes to the table of memories, once they are durable and before the host is told. */
   committed(writes: readonly RecordWrite[], position: string): void;
 }
 
+/** Wraps a store so that it records positions and notifies the followers. */
 export function trackPosition(store: Store, followers: readonly Follower[]): Store {
   let session = '';
   let hasPosition = false;

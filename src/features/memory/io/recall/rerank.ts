@@ -1,4 +1,4 @@
-/** Orders the best results again, by a model that reads the query together with each text. */
+/** Reranks the best results of a recall with a cross-encoder: a model that scores the query together with each text. */
 import { messageOf } from '../../../../core/kernel/index.ts';
 import { RERANK_MS } from '../models/local-models.ts';
 import { clipped, type Explained } from './explain.ts';
@@ -6,7 +6,10 @@ import { clipped, type Explained } from './explain.ts';
 export const RERANKED = 30;
 const QUERY_CHARS_MAX = 1000;
 const TEXT_CHARS_MAX = 2000;
-/** The first order still counts, because it knows what the model does not see: neighbours, authors and dates. */
+/**
+ * The model's order is fused with the original one, which reflects what the model does not see: conversation context, authors and
+ * dates.
+ */
 const [RANK_OFFSET, FIRST_WEIGHT] = [5, 1];
 const WARNING_EVERY_MS = 600_000;
 
@@ -20,7 +23,7 @@ export interface Ranked {
 
 let warnedAt = -Infinity;
 
-/** Never rejects: a failure keeps the order, and is a gap. */
+/** Reranks the results. Never rejects: on a failure it keeps the order and reports the cause in `gaps`. */
 export async function reranked(rerank: Rerank, query: string, { results, gaps }: Ranked): Promise<Ranked> {
   const best = results.slice(0, RERANKED);
   if (best.length < 2) return { results, gaps };
@@ -40,7 +43,7 @@ export async function reranked(rerank: Rerank, query: string, { results, gaps }:
     return { results: [...ordered, ...results.slice(RERANKED)], gaps };
   } catch (error) {
     const gap = `the reranker failed, so the results keep their first order: ${clipped(messageOf(error), 300)}`;
-    // `ctx.recall` does not show gaps.
+    // Also warn, because `ctx.recall` does not show gaps.
     if (performance.now() - warnedAt >= WARNING_EVERY_MS) {
       warnedAt = performance.now();
       process.emitWarning(gap, 'SkeinWarning');

@@ -1,33 +1,37 @@
 /**
- * Orders the memories that match a query. Context (neighbours in a conversation, author and time) changes the order but never adds a
- * memory that has none of the keywords, and never lifts one above a memory that has them all.
+ * Ranks the memories that match a keyword query. Context (neighbouring memories in a conversation, author and time) changes the
+ * order. It never adds a memory that has none of the keywords, and never lifts a partial match above one that has them all.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { conversationOf } from './document.ts';
 import { type Entry, type IndexFile, serialOf } from './index-file.ts';
 import { type Match, type Matches, placeOf } from './matches.ts';
 
-/** By distance in the author's log: the share of a keyword's score that a memory gets from a neighbour. A reply follows its topic. */
+/**
+ * By distance in the author's log, the share of a neighbour's keyword score that a memory inherits. Earlier neighbours weigh
+ * more, because a reply follows its topic.
+ */
 const NEIGHBOURS = [
   [-1, 0.7],
   [1, 0.5],
   [-2, 0.5],
   [2, 0.35],
 ] as const;
-const SHARED = 0.1; // of that share, for a keyword that the memory has itself
+const SHARED = 0.1; // the fraction of that share that applies if the memory has the keyword itself
 const NEIGHBOUR_MS = 30 * 60_000;
 const TOPIC_FACTOR = 1.5;
 const PERIOD_FACTOR = 2;
 const BATCH = 64;
 const CONTEXT_KEYWORDS_MAX = 32;
-/** Scores are sorted as integers, above the bits of the row id. */
+/** For fast sorting, a score is quantized to `SCORE_STEPS` and packed into one number, above the 32 bits of the row id. */
 const ROWS = 2 ** 32;
 const SCORE_STEPS = 2 ** 19;
+/** The raw score that is normalized to 0.5. */
 const SCORE_MIDDLE = 16;
 
-/** Duplicates of one memory. */
+/** A matching memory, grouped with its duplicates. */
 export interface Candidate {
-  /** The best first. */
+  /** The best entry comes first. */
   readonly entries: readonly Entry[];
   readonly score: number;
 }
@@ -36,7 +40,10 @@ export class Ranking {
   readonly #file: IndexFile;
   readonly #matches: Matches;
   readonly #rarest: readonly Match[];
-  /** By serial number: the score without neighbours, the factor of author and time, and the number of exact keywords. */
+  /**
+   * Arrays by serial number: the score without neighbours, the boost for author and time, and the number of exactly matched
+   * keywords.
+   */
   readonly #own: Float32Array;
   readonly #factor: Float32Array;
   readonly #exact: Uint16Array;
@@ -68,7 +75,7 @@ export class Ranking {
     for (const row of matches.dated) this.#factor[serialOf(row)]! *= PERIOD_FACTOR;
   }
 
-  /** Best first. Context is looked up for one batch at a time, so a caller that stops early pays for little of it. */
+  /** Yields the candidates, best first. Context is looked up one batch at a time, so stopping early saves most of the work. */
   *candidates(): Generator<Candidate, void> {
     const order = new Float64Array(
       this.#rows.map((row) => Math.floor(this.#score(row, 0) * SCORE_STEPS) * ROWS + row),
@@ -86,7 +93,7 @@ export class Ranking {
         for (const entry of this.#file.entriesAt(rows)) add(entry);
       }
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
-      // While memories with all keywords are left, no other one may come first.
+      // Add neighbours only once all full matches are in a batch, so that no partial match can come before one.
       if (this.#required > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
         this.#loadNeighbours(best());
         for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
@@ -118,7 +125,7 @@ export class Ranking {
     return has / all;
   }
 
-  /** From 0 to 1, and from 1 to 2 for a memory that has all keywords. */
+  /** Returns a score from 0 to 1, or from 1 to 2 for a memory that has all keywords. */
   #score(row: number, context: number): number {
     const score = (this.#own[serialOf(row)]! + context) * this.#factor[serialOf(row)]!;
     return score / (score + SCORE_MIDDLE) + (this.#isComplete(row) ? 1 : 0);
@@ -140,7 +147,7 @@ export class Ranking {
     return sum;
   }
 
-  /** Only those that have a keyword. */
+  /** Returns the neighbours in the same conversation that match a keyword, each with its share. */
   #neighbours(entry: Entry): readonly (readonly [Entry, number])[] {
     return NEIGHBOURS.flatMap(([distance, share]) => {
       const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
@@ -167,7 +174,9 @@ export class Ranking {
   }
 }
 
-/** An id is a log and a sequence number, so every replica sees the same neighbours. */
+/**
+ * Returns the id at a distance in the same log. An id is a log and a sequence number, so every replica sees the same neighbours.
+ */
 function idAt(id: string, distance: number): string {
   const start = id.indexOf('.') + 1;
   return id.slice(0, start) + (Number.parseInt(id.slice(start), 36) + distance).toString(36);

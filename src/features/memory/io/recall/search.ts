@@ -1,6 +1,6 @@
 /**
- * The activity `memory.recall`: finds memories by words, meaning and links, and explains each result and what was not found. It
- * reads committed records and writes none.
+ * The activity `memory.recall`: finds memories by keywords, semantic similarity and links, and explains each result. Its `gaps`
+ * say what was not found or searched, and why. It reads committed records (`engram`) and writes none.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { contentOf } from './document.ts';
@@ -15,9 +15,9 @@ import { Selection } from './selection.ts';
 import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
 
 const RESULTS_MAX = 100;
-const READ_MAX = 5000; // records that are read to find results that pass the filters
-const TIED_MAX = 64; // results with the same score, among which confidence decides
-const FUSED_MIN = 30; // word matches that are compared with the semantic ranking
+const READ_MAX = 5000; // the most records read while looking for results that pass the filters
+const TIED_MAX = 64; // the most results kept when scores tie; confidence then decides
+const FUSED_MIN = 30; // the fewest keyword matches that are fused with the semantic ranking
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;
 const GAPS_MAX = 16;
@@ -41,11 +41,14 @@ export async function recall(
   const read = <T>(use: (search: Search) => T): Promise<T> => index.read((file) => use(new Search(index, file, search)));
   if (rerank === undefined || text.trim() === '') return read((one) => one.answer(one.rank(near, limit)));
   const { results, gaps } = await reranked(rerank, text, await read((one) => one.rank(near, Math.max(limit, RERANKED))));
-  // One may have been erased while the model ran.
+  // Filter again, because a memory may have been erased while the reranker ran.
   return read((one) => one.answer({ results: results.filter(({ engram }) => index.engram(engram.id) !== null), gaps }));
 }
 
-/** Whether a memory passes the request's filters. The index answers for tags, which exclude the most, without reading a record. */
+/**
+ * Returns a predicate for whether a memory passes the request's filters. Tags exclude the most, so they are checked first, in the
+ * index.
+ */
 async function filterOf(index: MemoryIndex, search: memory.RecallSearch): Promise<(id: string) => boolean> {
   const { tags } = search.request;
   const withTags = (file: IndexFile): readonly Entry[] =>
@@ -79,7 +82,8 @@ class Search {
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
     const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
     const gaps = [...near.gaps];
-    const lack = near.ids.length === 0 ? 'no memory matches' : 'no memory contains'; // one may still match by meaning
+    // With semantic results, a memory may still match by meaning.
+    const lack = near.ids.length === 0 ? 'no memory matches' : 'no memory contains';
     if (matches !== null && matches.unknown.length > 0) gaps.push(`${lack} ${listed(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
       gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
@@ -97,7 +101,7 @@ class Search {
     return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => clipped(gap, WHY_CHARS_MAX)) };
   }
 
-  /** The best matches that pass the filters; without keywords, the newest memories. */
+  /** Returns the best matches that pass the filters or, if the query has no keywords, the newest memories. */
   #select(ranking: Ranking | null, wanted: number): readonly WordResult[] {
     const results = new Map<number, WordResult>();
     let lowest = Infinity;
@@ -158,7 +162,7 @@ class Search {
     return fuse(wordOrder, [...meaningOrder], coverage).map((content) => results.get(content)!);
   }
 
-  /** Follows links in both directions, nearest first. */
+  /** Follows links from the results in both directions for up to `hops` steps, nearest first. */
   #linked(from: readonly Explained[], hops: number): readonly Explained[] {
     const seen = new Set(hops === 0 ? [] : from.map(({ engram }) => contentOf(engram)));
     const linked: Explained[] = [];

@@ -1,22 +1,25 @@
-/** Decides which of the matching memories are results: applies the request's filters, merges duplicates and weighs their authors. */
+/**
+ * Decides which matching memories (`engram`) become recall results: applies the request's filters, merges duplicates, and
+ * computes their confidence from the caller's trust in their authors.
+ */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { effectiveConfidence, type Word } from '../../trust/index.ts';
 
 type Engram = memory.EngramRecord;
 
-const COPIES_MAX = 32; // that are read to find the authors who agree
+const COPIES_MAX = 32; // duplicates read per result, to find the authors that agree
 
 export interface Result {
-  /** Of duplicates, the one that is believed most, and then the newest. */
+  /** The duplicate with the highest trusted confidence, or the newest of equals. */
   readonly engram: Engram;
   readonly copies: readonly Engram[];
-  /** What all who say it are worth together to the caller. */
+  /** The combined confidence of all authors, weighted by the caller's trust, in thousandths. */
   readonly confidence: number;
   readonly authors: number;
 }
 
 export class Selection {
-  /** By reason: how many memories were left out. */
+  /** How many memories were excluded, by reason. */
   readonly rejected: Map<string, number> = new Map();
   readonly #search: memory.RecallSearch;
   readonly #scopes: ReadonlySet<string>;
@@ -26,7 +29,10 @@ export class Selection {
     this.#scopes = new Set(search.scopes);
   }
 
-  /** One result for a memory and its duplicates, or null if the request excludes them all. */
+  /**
+   * Returns one result for a memory and its duplicates, or null if the request excludes them all. `isCounted` adds an exclusion
+   * to `rejected`.
+   */
   pick(duplicates: Iterable<Engram | null>, isCounted = true): Result | null {
     const words = new Map<string, Word>();
     const copies: Engram[] = [];
@@ -70,7 +76,9 @@ export class Selection {
     return (engram.validFrom ?? 0) > validAt || (engram.validTo ?? Infinity) < validAt ? 'not valid at that time' : null;
   }
 
-  /** As asserted, never above the authority of its sources, and weighed by the trust in its author. */
+  /**
+   * Returns the author's assertion: its confidence, capped by the authority of its sources, and the caller's trust in the author.
+   */
   #wordOf({ author, confidence, authority }: Engram): Word {
     const { trust } = this.#search;
     return { author, confidence: Math.min(confidence, authority), authority, trust: trust[author] ?? trust['*'] ?? 1000 };

@@ -1,4 +1,4 @@
-/** The port for semantic search. */
+/** The interface through which recall uses a semantic search, and a wrapper that guards against its failures. */
 import { messageOf } from '../../../../core/kernel/index.ts';
 import { clipped } from './explain.ts';
 
@@ -6,7 +6,7 @@ import { clipped } from './explain.ts';
 export interface Similar {
   /**
    * Returns the ids of memories in these scopes, the most similar first, optionally with `gaps` to pass on to the caller. If it
-   * rejects, recall matches words only and says so. `accepts` tells whether a memory passes the request's filters.
+   * rejects, recall uses keywords only and reports that. `accepts` tells whether a memory passes the request's filters.
    */
   near(
     text: string,
@@ -16,9 +16,9 @@ export interface Similar {
   ): Promise<readonly string[] | SimilarResult>;
 }
 
-/** The result of a semantic search that has something to report. */
+/** The result of a semantic search that may be incomplete. */
 export interface SimilarResult {
-  /** The most similar first. */
+  /** Memory ids, the most similar first. */
   readonly ids: readonly string[];
   /** Why the result may be incomplete. */
   readonly gaps: readonly string[];
@@ -26,7 +26,7 @@ export interface SimilarResult {
 
 const IDS_MAX = 1000;
 
-/** Never rejects. */
+/** Runs a semantic search and validates its result. Never rejects: a failure is reported in `gaps`. */
 export async function askSimilar(
   similar: Similar,
   text: string,

@@ -1,10 +1,11 @@
 /**
- * Reduces the inflected forms of a word to one term. English follows M. F. Porter, "An algorithm for suffix stripping" (1980).
- * Russian loses its case endings and Arabic its article.
+ * Reduces the inflected forms of a word to one search term. English follows M. F. Porter, "An algorithm for suffix stripping"
+ * (1980). For Russian it removes case endings, and for Arabic the article.
+ *
  * The index stores these stems, so a change here needs a new `LAYOUT` in `index-file.ts`.
  */
 
-/** Forms that are also common words of their own (`left`, `saw`, `bit`) are not listed. */
+/** Irregular forms and their bases. Forms that are also common words in their own right (`left`, `saw`, `bit`) are left out. */
 const IRREGULAR = suffixTable(
   `ate:eat eaten:eat became:become began:begin begun:begin bought:buy broke:break broken:break brought:bring built:build came:come
   caught:catch children:child chose:choose chosen:choose drank:drink drew:draw drawn:draw drove:drive driven:drive fed:feed feet:foot
@@ -27,11 +28,12 @@ const RUSSIAN_ENDING =
   /(?<=...)(?:[иая]?[ая]ми|[ое]го|[ое]му|[ыи]ми|[иы][еймх]|[ое][вйм]|и?[ая][мх]|ая|ое|ую|и[июя]|[аеиоуыьюя])$/;
 const ARABIC_ARTICLE = /^(?:[وبف]?ال|لل)(?=...)/;
 
-/** `word` is in lower case and has no accents. */
+/** Returns the stem of a word, which must be in lower case and have no accents. */
 export function stem(word: string): string {
   if (!/^[a-z]{3,}$/.test(word)) return word.replace(RUSSIAN_ENDING, '').replace(ARABIC_ARTICLE, '');
   const american = (IRREGULAR.get(word) ?? word).replace(/(?<=.{4})is(e|es|ed|ing|ations?)$/, 'iz$1');
-  // Porter leaves `deploi` for "deploy" but `deploy` for "deployment", and `allergi` for "allergy" but `allerg` for "allergic".
+  // Fix two inconsistencies: Porter gives `deploi` for "deploy" but `deploy` for "deployment", and `allergi` for "allergy" but
+  // `allerg` for "allergic".
   return porter(american)
     .replace(/(?<=[aeou])i$/, 'y')
     .replace(/(?<=.{5})i$/, '');
@@ -69,13 +71,14 @@ function replaceSuffix(word: string, table: ReadonlyMap<string, string>): string
   return word;
 }
 
-/** `c` for each consonant and `v` for each vowel. */
+/** Maps each consonant to `c` and each vowel to `v`. */
 function shapeOf(word: string): string {
   let shape = '';
   for (const letter of word) shape += 'aeiou'.includes(letter) || (letter === 'y' && shape.endsWith('c')) ? 'v' : 'c';
   return shape;
 }
 
+/** Porter's measure m: the number of vowel-consonant sequences. */
 function measure(word: string): number {
   return shapeOf(word).split('vc').length - 1;
 }

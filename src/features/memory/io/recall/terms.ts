@@ -1,17 +1,17 @@
 /**
- * Splits text into the terms of the index. Memories and queries share these rules. They do not depend on a dictionary, so an index
- * stays valid under another version of Node. A change here needs a new `LAYOUT` in `index-file.ts`.
+ * Tokenizes text into the terms of the keyword index. Memories and queries share these rules. They do not depend on a dictionary,
+ * so an index stays valid under another version of Node. A change here needs a new `LAYOUT` in `index-file.ts`.
  */
 import { crc32 } from 'node:zlib';
 import { stem } from './stem.ts';
 
-/** Starts the terms that are long enough to be compounds, so that they can be listed without reading the whole index. */
+/** The prefix of terms that are long enough to be compound words, so that they can be listed without reading the whole index. */
 export const LONG = '~';
 const TERM_CHARS_MAX = 64;
 const IDENTIFIER_CHARS_MAX = 256;
 const CACHED_MAX = 20_000;
 
-/** Scripts in which spaces do not separate words, or not from their particles. */
+/** Scripts in which spaces do not separate words, or do not separate a word from its particles. */
 const UNSPACED = String.raw`[[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}ー\p{sc=Hang}\p{sc=Thai}\p{sc=Laoo}\p{sc=Khmr}\p{sc=Mymr}]--\p{P}]`;
 const LETTER = String.raw`[[\p{L}\p{N}\p{M}\p{Co}]--${UNSPACED}]`;
 const CHUNK = new RegExp(
@@ -26,11 +26,11 @@ const LIGATURES: Readonly<Record<string, string>> = { ß: 'ss', æ: 'ae', œ: 'o
 export interface Chunk {
   readonly text: string;
   readonly isUnspaced: boolean;
-  /** It is written as `text*`. */
+  /** Whether it is followed by `*`, which requests a prefix search. */
   readonly isPrefix: boolean;
 }
 
-/** A word or an identifier: `getUserById` is `getuserbyid` with four parts. A plain word has no parts. */
+/** A word or an identifier. `getUserById` is folded to `getuserbyid` and has four parts. A plain word has no parts. */
 export interface Word {
   readonly text: string;
   readonly folded: string;
@@ -49,14 +49,14 @@ export function termsOf(text: string): string[] {
 }
 
 export function* chunksOf(given: string): Generator<Chunk, void> {
-  // Markdown emphasis is not a prefix search.
+  // Remove Markdown emphasis, so that its asterisks are not taken for a prefix search.
   const text = normalized(given).replaceAll(/(?<![\p{L}\p{N}*])\*{1,3}([^\s*][^*\n]{0,200})\*{1,3}/gu, ' $1 ');
   for (const { 0: chunk, 1: unspaced, index } of text.matchAll(CHUNK)) {
     yield { text: chunk, isUnspaced: unspaced !== undefined, isPrefix: text[index + chunk.length] === '*' };
   }
 }
 
-/** The words of a chunk, which dots, hyphens and apostrophes separate. The dots of a version number do not. */
+/** Splits a chunk into words at dots, hyphens and apostrophes, but not at the dots of a version number. */
 export function wordsOf(chunk: string): readonly Word[] {
   return chunk
     .replace(/['’](?:s|d|m|ll|re|ve)$/i, '')
@@ -68,12 +68,12 @@ export function wordsOf(chunk: string): readonly Word[] {
     });
 }
 
-/** The words of a chunk as one: `e-mail` is also `email`, and `user-id` is also `userId`. */
+/** Joins the words of a chunk, so that `e-mail` also matches `email`, and `user-id` matches `userId`. */
 export function joined(words: readonly Word[]): string {
   return words
     .map(({ folded }) => folded)
     .join('-')
-    .replaceAll(/(?<!\d)-|-(?!\d)/g, ''); // `1-23` is not `12-3`
+    .replaceAll(/(?<!\d)-|-(?!\d)/g, ''); // keep hyphens between digits, so that `1-23` differs from `12-3`
 }
 
 export function termOf(folded: string): string {
@@ -82,7 +82,7 @@ export function termOf(folded: string): string {
   return /^\p{L}{7,}$/u.test(stemmed) ? LONG + stemmed : stemmed;
 }
 
-/** Lower case without accents. Marks that distinguish letters, as in Devanagari or the Cyrillic `й`, stay. */
+/** Converts to lower case and removes accents. Marks that distinguish letters, as in Devanagari or the Cyrillic `й`, are kept. */
 export function fold(word: string): string {
   const lower = word.toLowerCase();
   if (/^[ -~]*$/.test(lower)) return lower;
@@ -109,7 +109,10 @@ function normalized(text: string): string {
   return text.normalize('NFKC').replaceAll(/\p{Default_Ignorable_Code_Point}/gu, '');
 }
 
-/** Every character starts a term, so a prefix search finds a single one. A Korean word is also found by its first syllable. */
+/**
+ * Returns the character pairs of unspaced text, plus its last character, so that a prefix search finds any single character. For
+ * Korean, it adds the first syllable instead.
+ */
 function termsOfRun(run: string): readonly string[] {
   const characters = Array.from(run);
   return [...bigramsOf(run), isHangul(run) ? characters[0]! : characters.at(-1)!];
@@ -127,19 +130,20 @@ function termsOfChunk(chunk: string): readonly string[] {
   return terms;
 }
 
-/** `5.1.3` is also found as `5.1` and `5`. */
+/** Expands a version number, so that `5.1.3` is also found as `5.1` and `5`. */
 function withShorterVersions(form: string): readonly string[] {
   if (!/^\d+(?:\.\d+){1,7}$/.test(form)) return [form];
   return form.split('.').map((_, i, numbers) => numbers.slice(0, i + 1).join('.'));
 }
 
+/** Splits an identifier at case changes, underscores and digits. */
 function partsOf(word: string): readonly string[] {
-  if (/^.[+#]/.test(word)) return []; // C++ is not C
+  if (/^.[+#]/.test(word)) return []; // C++ must not match C
   const name = word.replace(/(?:\+\+|#)$/, '');
   const isHash = !name.includes('_') && name.split(/\d[\d.]*/).length > 3;
   if (isHash || name.length > IDENTIFIER_CHARS_MAX) return [];
   const parts = (name.match(PIECE) ?? []).map(fold);
   const unnumbered = name.replace(/\d[\d.]*$/, '');
-  if (parts.length > 2 && unnumbered !== name) parts.push(fold(unnumbered.replaceAll('_', ''))); // OAuth2
+  if (parts.length > 2 && unnumbered !== name) parts.push(fold(unnumbered.replaceAll('_', ''))); // so that OAuth2 matches OAuth
   return parts.length > 1 || name !== word ? parts : [];
 }

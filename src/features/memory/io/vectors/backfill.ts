@@ -1,4 +1,7 @@
-/** Embeds the queued chunks in batches, the latest first, and retries with backoff while the provider fails. */
+/**
+ * Computes embeddings for the queued chunks of memory text, in batches and newest first. It retries with backoff while the
+ * provider fails.
+ */
 import { EventEmitter, once } from 'node:events';
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import { BATCH_MAX, type Embedder } from './embedder.ts';
@@ -51,13 +54,13 @@ export class Backfill {
     void this.#run();
   }
 
-  /** Resolves when `isDone` holds after a batch, or the run has ended. Rejects when `signal` is aborted. */
+  /** Resolves when `isDone` returns true after a batch, or the run has ended. Rejects when `signal` is aborted. */
   async until(isDone: () => boolean, signal: AbortSignal): Promise<void> {
     // oxlint-disable-next-line no-await-in-loop -- one batch after another
     while (this.#isRunning && !isDone()) await once(this.#steps, 'step', { signal });
   }
 
-  /** Makes sure that the file's vectors are those of the provider's model, and queues everything again if they are not. */
+  /** Checks that the stored vectors come from the provider's current model, and queues all chunks again if they do not. */
   async verify(signal: AbortSignal): Promise<void> {
     const known = this.#tracker.file.model;
     if (known !== null && performance.now() - this.#verifiedAt < VERIFIED_MS) return;
@@ -70,7 +73,7 @@ export class Backfill {
     this.#verifiedAt = performance.now();
   }
 
-  /** The next `verify` asks the provider. */
+  /** Forces the next `verify` to ask the provider. */
   distrust(): void {
     this.#verifiedAt = -Infinity;
   }
@@ -108,13 +111,13 @@ export class Backfill {
     const generation = this.#generation;
     const pending = file.pending(BATCH_MAX);
     const memories = new Map([...new Set(pending.map(({ id }) => id))].map((id) => [id, this.#tracker.read(id)]));
-    // The store can be one commit ahead of the tracker.
+    // Update the file first, because the memory's store can be one commit ahead of it.
     file.transaction(() => memories.forEach((memory, id) => file.update(id, memory)));
     const chunks = pending.filter(({ id, digest }) => memories.get(id)?.chunks.has(digest));
     const texts = chunks.map(({ id, digest }) => memories.get(id)!.chunks.get(digest)!);
     const vectors = await this.#embedder.documents(texts, this.#closed);
     if (vectors.includes(null)) {
-      this.distrust(); // a provider that returns only zeros has not rejected these texts
+      this.distrust(); // check whether the provider is broken before marking these texts as rejected
       await this.verify(this.#closed);
     }
     if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;

@@ -1,4 +1,4 @@
-/** The text of a memory that is embedded, and its division into chunks that fit a model's input. */
+/** Selects the text of a memory to embed, and splits it into chunks that fit a model's input. */
 import { hash } from 'node:crypto';
 import type { memory } from '../../../../core/contracts/index.ts';
 
@@ -12,7 +12,7 @@ export interface Chunked {
   readonly chunks: ReadonlyMap<string, string>;
 }
 
-/** Null if there is nothing to embed. Membership records in `control/` scopes are not memories. */
+/** Returns a memory's chunks, or null for a deleted memory or a federation's membership record (in a `control/` scope). */
 export function chunksOf(engram: memory.EngramRecord | null): Chunked | null {
   if (engram === null || engram.scope.startsWith('control/')) return null;
   const { scope, text, subject, relation, object, values, events } = engram;
@@ -37,7 +37,7 @@ export function split(text: string, bytesMax: number = CHUNK_BYTES, overlapBytes
   return chunks.filter((chunk) => chunk !== '');
 }
 
-/** The last white space within `reach` bytes before `at`, or else the start of the character at `at`. */
+/** Returns the offset of the last white space within `reach` bytes before `at`, or else the start of the character at `at`. */
 function boundary(bytes: Buffer, at: number, reach: number): number {
   for (let i = at; i > at - reach; i--) if (bytes[i]! <= 0x20) return i;
   let start = at;

@@ -1,13 +1,18 @@
-/** Turns texts into vectors: validates what a provider returns, bounds its time, and isolates the texts that it rejects. */
+/**
+ * Turns texts into embedding vectors. It validates what the provider returns, applies timeouts, and bisects a failed batch to
+ * isolate the texts that the provider rejects.
+ */
 import { split } from './chunks.ts';
 import { EmbeddingError, type Provider } from './providers.ts';
 import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';
 
-/** OpenAI takes 2,048 inputs, but a local server on a CPU must finish a batch before it answers a query. */
+/**
+ * OpenAI accepts 2,048 inputs, but batches are kept small because a local CPU server must finish one before it answers a query.
+ */
 export const BATCH_MAX = 32;
 const DIMENSIONS_MAX = 16_384;
-const DIVISIBLE_BYTES = 96; // a shorter text is not rejected for its length
-const REQUEST_TIMEOUTS = 12; // a request in the background may take this many times as long as a recall
+const DIVISIBLE_BYTES = 96; // a shorter text cannot have been rejected for its length, so it is not split
+const REQUEST_TIMEOUTS = 12; // a background request's timeout, as a multiple of a recall's
 const GROW_AFTER = 64; // successful requests, after which a reduced batch size doubles
 const SAME_COSINE = 0.98; // one model's results vary slightly with the batch and the hardware
 const BYTES_PER_TOKEN = 4; // for a provider that reports no usage
@@ -26,12 +31,12 @@ export interface EmbedderOptions {
 
 /** The budget that pays for requests. */
 export interface EmbeddingAccount {
-  /** Why no request may start, or null. */
+  /** Returns why no request may start, or null if one may. */
   refusal(): Promise<string | null>;
   charge(model: string, spend: { readonly tokens: number; readonly usd: number }): void;
 }
 
-/** Identifies a model by its vector for a fixed text too, because a server can change the model behind a name. */
+/** Identifies a model by its name and its vector for a fixed text, because a server can change the model behind a name. */
 export interface Fingerprint {
   readonly name: string;
   readonly probe: Vector;
@@ -39,7 +44,7 @@ export interface Fingerprint {
 
 export class Embedder {
   readonly options: EmbedderOptions;
-  /** Vectors that were made under another name are not comparable. */
+  /** The model's name and document prefix. Vectors made under another name are not comparable. */
   readonly name: string;
   readonly #halt: () => string | null;
   readonly #account: EmbeddingAccount | undefined;
@@ -47,7 +52,7 @@ export class Embedder {
   #successes = 0;
   #rejections = 0;
 
-  /** `halt` describes the halt in force, if any. */
+  /** `halt` returns a description of the halt in force, or null. */
   constructor(options: EmbedderOptions, halt: () => string | null, account: EmbeddingAccount | undefined) {
     this.#halt = halt;
     this.#account = options.usdPerMillionTokens === 0 ? undefined : account;
@@ -55,7 +60,7 @@ export class Embedder {
     this.name = JSON.stringify([options.provider.model, options.documentPrefix]);
   }
 
-  /** Returns `known` if the provider still serves that model. Another one must first give consistent answers. */
+  /** Fingerprints the provider's model, and returns `known` if it is unchanged. A new model must pass sanity checks first. */
   async identify(known: Fingerprint | null, signal: AbortSignal): Promise<Fingerprint> {
     const probe = await this.#probe(PROBE, signal);
     if (known?.name === this.name && isSame(known.probe, probe)) return known;
@@ -67,12 +72,15 @@ export class Embedder {
     return { name: this.name, probe };
   }
 
-  /** Null for each text that the provider rejects. @throws EmbeddingError if it fails for any text. */
+  /**
+   * Embeds documents. The result has null for each text that the provider rejects.
+   * @throws EmbeddingError if the provider fails regardless of the text.
+   */
   documents(texts: readonly string[], signal: AbortSignal): Promise<readonly (Vector | null)[]> {
     return this.#embed(texts, this.options.documentPrefix, signal);
   }
 
-  /** A long query is the mean of its chunks. Null if the provider rejects all of it. */
+  /** Embeds a query. A long one gets the mean of its chunks' vectors. Returns null if the provider rejects all of it. */
   async query(text: string, signal: AbortSignal): Promise<Vector | null> {
     const vectors = (await this.#embed(split(text), this.options.queryPrefix, signal)).filter((vector) => vector !== null);
     return vectors.length === 0 ? null : mean(vectors);
@@ -99,11 +107,14 @@ export class Embedder {
     if (texts.length === 1) return [await this.#embedRejected(texts[0]!, prefix, signal)];
     const rejections = this.#rejections;
     const halves = await inHalves();
-    if (this.#rejections === rejections) this.#shrink(texts.length); // their number was the cause
+    if (this.#rejections === rejections) this.#shrink(texts.length); // both halves succeeded, so the batch was too large
     return halves;
   }
 
-  /** A text that may be too long is the mean of its parts. A short one gets a second attempt. */
+  /**
+   * Retries a rejected text. One that may be too long is split, and gets the mean of its parts' vectors. A short one gets a
+   * second attempt.
+   */
   async #embedRejected(text: string, prefix: string, signal: AbortSignal): Promise<Vector | null> {
     const bytes = Buffer.byteLength(text);
     if (bytes <= DIVISIBLE_BYTES) return (await this.#attempt([text], prefix, signal))?.[0] ?? null;
@@ -117,7 +128,7 @@ export class Embedder {
     return mean(vectors);
   }
 
-  /** Null if the request failed and its texts may be the cause. */
+  /** Sends one batch. Returns null if the request failed and its texts may be the cause. */
   async #attempt(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[] | null> {
     try {
       const vectors = await this.#request(

@@ -13,7 +13,7 @@ export interface Hit {
 
 const distances = new WeakMap<VectorFile, Promise<string>>();
 
-/** The `limit` most similar memories of `scopes` that are accepted, best first. */
+/** Returns the `limit` most similar memories in `scopes` that pass `accepts`, best first. */
 export async function nearest(
   file: VectorFile,
   query: Vector,
@@ -59,7 +59,7 @@ async function distanceExpression({ database }: VectorFile): Promise<string> {
     database.loadExtension((await import('sqlite-vec')).getLoadablePath());
     return 'vec_distance_cosine(vec_int8(bytes), vec_int8(?))';
   } catch {
-    // It is not installed, or has no build for this platform.
+    // sqlite-vec is not installed, or has no build for this platform.
     database.function(
       'cosine_distance',
       { deterministic: true },
