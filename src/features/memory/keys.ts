@@ -19,9 +19,9 @@ export interface MemoryIdentity {
   /** `host:<realm>/<id>` */
   readonly address: string;
   readonly keys: KeyPair;
-  /** The public key to which the keys of encrypted scopes are encrypted: 64 hexadecimal digits. */
+  /** The public key with which others encrypt a federation's group keys for this memory: 64 hexadecimal digits. */
   readonly box: string;
-  /** A secret that all replicas share. It salts their sketches. */
+  /** A secret that all replicas share. It salts the digests that they compare during a sync. */
   readonly secret: Uint8Array;
 }
 
@@ -41,12 +41,13 @@ export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIden
   return { name, address, keys, box, secret: fromHex(secret) ?? new Uint8Array(32) };
 }
 
+/** Overwrites a file with zeros and deletes it. */
 export function shred(path: string): void {
   writeFileSync(path, new Uint8Array(statSync(path).size));
   rmSync(path);
 }
 
-/** Adopts a replica's shared secret, so that both compute the same sketches. Takes effect at the next opening. */
+/** Adopts another replica's shared secret, so that both compute the same digests. Takes effect when the memory is next opened. */
 export function shareSecret(home: string, secret: string): void {
   writeFileSync(join(home, 'memory', 'shared.secret'), secret, { mode: 0o600 });
 }
@@ -62,7 +63,10 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
   return null;
 }
 
-/** The operations of one scope share a key, as do the records of one log. Everything else uses its table's key. */
+/**
+ * Selects the encryption key (segment) of a record. The operations of one scope share a key, as do the memory entries of one log.
+ * Other records use their table's key.
+ */
 export const segmentOf: SegmentOf = (room, table, key) =>
   room === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)
     ? `${table} ${key.slice(0, 16)}`

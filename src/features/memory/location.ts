@@ -1,10 +1,10 @@
-/** Where a repository has its memory, for those who open none. */
+/** Where a state directory keeps its memory, for code that needs to know without opening it. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 export const MEMORY_REALM = 'memory';
 
-/** What the attempts of coding agents proposed, by run, until their changes land. */
+/** The directory of the memories that coding agents have proposed, by run. They wait there until their changes land. */
 export function proposalsDirectory(home: string): string {
   return join(home, 'memory', 'proposals');
 }

@@ -22,7 +22,10 @@ import { HOST_ROOM } from '../../core/contracts/host.ts';
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
 
-/** Up to which run the runs have been learned from. It outlasts every memory, so that they are not learned again. */
+/**
+ * The file that records the last run that was learned from. It survives the deletion of all memories, so that old runs are not
+ * learned again.
+ */
 const RUNS_MARK = 'runs-forgotten';
 
 /**
@@ -45,7 +48,8 @@ export function forgetMemory(options: MemoryOptions): void {
     if (existsSync(secret)) shred(secret);
   removeIndex(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
-  rmSync(join(directory, `${name}.pending`), { recursive: true, force: true }); // what a fleet has not yet stored
+  // A fleet's `ctx.learn` requests that are not stored yet.
+  rmSync(join(directory, `${name}.pending`), { recursive: true, force: true });
   rmSync(groupPath(home, name), { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
   if (hasMemory(home) || hostNames(home).length > 0) return;
@@ -53,7 +57,10 @@ export function forgetMemory(options: MemoryOptions): void {
   for (const file of all) rmSync(join(directory, file), { recursive: true, force: true });
 }
 
-/** The process that has the memory open. A damaged store has none, so that it can still be deleted. */
+/**
+ * Returns the id of the process that has the memory open, or null. A damaged store counts as closed, so that it can still be
+ * deleted.
+ */
 function holderOf(options: MemoryOptions): number | null {
   const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
   try {
@@ -65,7 +72,10 @@ function holderOf(options: MemoryOptions): number | null {
   }
 }
 
-/** Before the keys are read: reading them can encrypt the signing key, and the program that closes the memory can replace them. */
+/**
+ * Waits until no process has the memory open. Call it before reading the keys: reading can encrypt the signing key, and a process
+ * that closes the memory can rotate them.
+ */
 function whenClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
     const pid = isStored(options) ? holderOf(options) : null;
@@ -113,7 +123,10 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
   return records.filter((each) => each.table === memory.ENGRAM_TABLE && goes(each)).length;
 }
 
-/** Purges erased records and rotates their keys, which makes old copies of the store unreadable. `all`: rotate every key. */
+/**
+ * Purges the records that `goes` selects (by default, the markers left by erasures) and rotates the affected keys, which makes
+ * old copies of the store unreadable. With `all`, rotates every key.
+ */
 export async function renew(
   { home, realm = MEMORY_REALM }: MemoryOptions,
   { address, name }: MemoryIdentity,
@@ -123,7 +136,7 @@ export async function renew(
 ): Promise<void> {
   const host = idOf(address);
   const sealing = keys === null ? null : { keys, segmentOf };
-  // Without keys nothing is written again, so the large tables can stay on disk.
+  // An unencrypted store needs no records rewritten, so its large tables are not read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
   const unread = keys === null && goes === isErasureMark ? [...large, [HOST_ROOM, 'seen'] as const] : [];
   await renewStore(
@@ -132,10 +145,10 @@ export async function renew(
     (records) => {
       const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
       if (drop.length === 0 && !all) return null;
-      removeIndex(join(home, 'memory', `${name}.index`)); // it contains the text too, and is rebuilt on demand
+      removeIndex(join(home, 'memory', `${name}.index`)); // the index contains the text too, and is rebuilt on demand
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
-      // The signing seed is stored with the keys but is not a segment key.
+      // Rotate neither the signing seed nor the vectors' key, although they are in the same key file.
       const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
       used.delete(AUTHOR);
       used.delete(VECTOR_SEGMENT);
@@ -149,7 +162,10 @@ function isErasureMark({ table }: StoredWrite): boolean {
   return table === memory.ERASED_TABLE;
 }
 
-/** The key segments that may have held erased text: those of its scope, and those that belong to no scope. */
+/**
+ * Returns a predicate for the encryption keys (segments) that may have covered erased text: those of the erased scopes, and those
+ * that belong to no scope.
+ */
 function affectedSegments(records: readonly StoredWrite[], erased: readonly StoredWrite[]): (segment: string) => boolean {
   const scopes = new Set(erased.map(({ key }) => key));
   const logs = new Set<string>();

@@ -1,11 +1,14 @@
-/** Guards the user's merge functions. One that fails leaves the conflict open and is reported as a process warning. */
+/**
+ * Wraps the user's functions for resolving memory conflicts. One that fails leaves the conflict open and is reported as a process
+ * warning.
+ */
 import { runInNewContext } from 'node:vm';
 import { memory } from '../../core/contracts/index.ts';
 import { describeValue, InvalidOptionError, messageOf } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { type ConflictRules, DEFAULTS, isMergedFact, rulesProblem } from './core/index.ts';
 
-const RULE_MS = 2000; // a custom rule blocks the memory while it runs
+const RULE_MS = 2000; // the timeout of a custom rule, which blocks the memory while it runs
 
 /** A verdict, the merged text, a merged fact, `{ ask }` to put a question to a person, or nothing to leave the conflict open. */
 export type MergeResult = memory.Verdict | string | memory.MergedFact | { readonly ask: string } | null | undefined | void;
@@ -33,7 +36,10 @@ export function guardedMerge(merge: MergeFunction): MergeFunction {
   };
 }
 
-/** Adds the default rules to the given ones. @throws InvalidOptionError */
+/**
+ * Validates the given conflict rules, guards the custom ones, and adds the defaults.
+ * @throws InvalidOptionError
+ */
 export function checkedRules(owner: string, given: Partial<ConflictRules>): ConflictRules {
   const rules = Object.entries(given).filter(([, rule]) => (rule ?? null) !== null);
   const problem = rulesProblem(Object.fromEntries(rules));
@@ -56,7 +62,10 @@ function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge)
   return isMissing ? `but no side is ${take}` : null;
 }
 
-/** Interrupts a rule that does not return. It is not called again for revisions on which it failed. */
+/**
+ * Wraps a custom rule with a timeout and a check of its result. It returns an empty string on failure, and is not called again
+ * for the same revisions.
+ */
 function guardedRule(kind: string, custom: CustomRule): CustomRule {
   if (guardedRules.has(custom)) return custom;
   const failed = new Set<string>();

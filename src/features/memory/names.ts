@@ -1,4 +1,7 @@
-/** The names of a memory's host and agent. None of them needs the memory's keys. */
+/**
+ * Derives the names and addresses of a memory's host and agent, and its passphrase, from its options. None of this needs the
+ * memory's keys.
+ */
 import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -16,7 +19,10 @@ export function nameOf({ home, host }: MemoryOptions): string {
   return host ?? readOrCreate(join(home, 'memory', 'host'), () => randomBytes(6).toString('hex'));
 }
 
-/** Empty if the memory is not encrypted. That of an encrypted fleet has a passphrase without being given one. */
+/**
+ * Returns the memory's passphrase, or an empty string if it has none. The memory of an encrypted fleet derives one from the
+ * fleet's data key.
+ */
 export function passphraseOf({ home, host = '', passphrase }: MemoryOptions): string {
   const fleet = host.startsWith('fleet-') ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length))) : null;
   return passphrase ?? (process.env.SKEIN_MEMORY_KEY || (fleet && dataKeyOf(fleet)?.derive('memory')) || '');

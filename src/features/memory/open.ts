@@ -37,7 +37,8 @@ import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { repairs } from './storage/repair.ts';
 
-const SCRUB_DELAY_MS = 1000; // a scrub rewrites the files, so one waits for further erasures unless a caller needs it
+// A scrub rewrites the files to remove erased text, so it waits to batch erasures unless a caller needs it.
+const SCRUB_DELAY_MS = 1000;
 
 export type { Memory, Placing } from './client.ts';
 export type { MemoryStats } from './stats.ts';
@@ -132,7 +133,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       listeners: options.onResolved === undefined ? [] : [agent],
       handler: options.onConflict !== undefined,
       arbiter: peers === 'machine' ? 'register' : 'ledger',
-      // Erasing from a compacted scope rewrites all of it in the shared store.
+      // Disable compaction with a shared store, because erasing from a compacted scope rewrites all of it there.
       ...(link === null ? {} : { retention: Infinity }),
     };
     return new MemoryRoom({
@@ -222,14 +223,18 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   }
   if (hasErased()) scrubSoon(); // the last process may have been killed between an erasure and its scrub
   acceptStreams(remembered, streams);
-  // Any holder of the realm's key can claim to be an instance of this agent, and would receive its private scope.
+  // Do not follow other instances under PBFT: any holder of the realm's key could claim to be one, and receive this agent's
+  // private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
     streams.onClose(await followInstances(remembered, host.register, records, options));
   ready.resolve(remembered);
   return remembered;
 }
 
-/** Merges Yjs updates. Invalid ones are skipped, because any replica can sign one. */
+/**
+ * Returns the custom merge function for Yjs documents, if `yjs` is given. It skips invalid updates, because any replica can sign
+ * one.
+ */
 function foldsOf({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
   const merge = (values: readonly Value[]): Value => {
     let merged: Uint8Array | null = null;
@@ -246,9 +251,9 @@ function foldsOf({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
 }
 
 /**
- * The gate that follows the active policy, including a first one. A policy can only forbid; otherwise scope names decide access. The
- * gate records its inputs, so effects are passed without theirs: search terms must not outlive the erased memories that they
- * matched.
+ * Returns a gate that follows the active policy, even one that is first activated later. A policy can only restrict the access
+ * that scope names allow. Effects are checked without their input, because the gate logs it, and search terms must not outlive
+ * the erased memories that they matched.
  */
 function policyOf(home: string): Gate {
   const files = new PolicyFiles(home);

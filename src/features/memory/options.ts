@@ -44,14 +44,14 @@ export interface MemoryOptions {
   readonly redis?: string;
   /** @internal Shared stores other than `redis`. */
   readonly shared?: Sharing;
-  /** @internal The requests of a fleet that are not learned yet. Default: those in the state directory. */
+  /** @internal Lists a fleet's `ctx.learn` requests that are not stored yet. Default: reads those in the state directory. */
   readonly unlearned?: () => Promise<readonly Unlearned[]>;
   /** @internal The budget and the halt scopes of the fleet that owns the memory. */
   readonly embeddingLimits?: EmbeddingAccount & { readonly haltScopes: readonly string[] };
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: a local model, an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
-  /** Orders the best 30 results of a recall again. Default: the variable `SKEIN_RERANKER`, else off. */
+  /** Reranks the best 30 results of a recall. Default: the variable `SKEIN_RERANKER`, else off. */
   readonly reranker?: Reranker;
   /** A semantic search of your own, such as an embedding index. Its results are merged with the keyword results. */
   readonly similar?: Similar;
@@ -69,13 +69,13 @@ export interface MemoryOptions {
   readonly onAsked?: (from: string, question: string) => string | Promise<string>;
   /** Called when the memory has stopped permanently, for example because its store is damaged. Default: a process warning. Later calls reject. */
   readonly onFailed?: (error: Error) => void;
-  /** @internal Open for one task, so a process that needs the memory to itself waits for it to close. */
+  /** @internal The memory is open for one short task, so a process that needs it exclusively waits for it to close. */
   readonly brief?: boolean;
   /** @internal Called when another process waits to open the memory. With it, `openMemory` does not wait for others. */
   readonly onWanted?: () => void;
 }
 
-/** Options whose conflict rules are complete. */
+/** Validated options, with the default conflict rules filled in. */
 export type CheckedOptions = Omit<MemoryOptions, 'config'> & { readonly config?: Partial<MemoryConfig> };
 
 /** @deprecated Use `MemoryOptions`. */
@@ -123,7 +123,8 @@ const RULES: OptionRules<MemoryOptions> = {
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
   consensus: aGroup,
-  redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`), // it may hold a password
+  // The message omits the URL, which may contain a password.
+  redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`),
   shared: is.object,
   unlearned: is.function,
   embeddingLimits: is.object,
@@ -142,7 +143,10 @@ const RULES: OptionRules<MemoryOptions> = {
   onWanted: is.function,
 };
 
-/** Returns a checked copy. @throws InvalidOptionError */
+/**
+ * Returns a validated copy of the options.
+ * @throws InvalidOptionError
+ */
 export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): CheckedOptions {
   const checked = withoutNulls(given);
   checkOptions<MemoryOptions>(owner, checked, RULES);
@@ -168,7 +172,7 @@ function isNumber(value: unknown): boolean {
   return typeof value === 'number' && value >= 0;
 }
 
-/** The name is part of file names. */
+/** Whether a host name is safe to use in file names within the state directory. */
 function isInside(host: string): boolean {
   return host !== '' && !host.includes('\0') && !host.split('/').includes('..');
 }

@@ -25,7 +25,8 @@ export class MemoryRecords implements RecordSource {
 
   scan(table: string, { prefix = '', after, limit }: Parameters<RecordSource['scan']>[1]): readonly KeyedValue[] {
     const page: KeyedValue[] = [];
-    // Unreadable records are left out, and a short page would read as the last one.
+    // Keep reading until the page is full. Unreadable records are skipped, and the caller would take a short page for the last
+    // one.
     for (let from = after; page.length < limit;) {
       const wanted = limit - page.length;
       const range = { prefix, limit: wanted, ...(from === undefined ? {} : { after: from }) };
@@ -40,11 +41,12 @@ export class MemoryRecords implements RecordSource {
     return page;
   }
 
+  /** Reads one memory, or returns null if there is none with this id. */
   engram(id: string): memory.EngramRecord | null {
     return this.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
   }
 
-  /** Every memory in the order of its id, with one page in RAM at a time. */
+  /** Yields every memory in id order, with one page in RAM at a time. */
   *engrams(): Generator<memory.EngramRecord, void> {
     for (const { value } of eachRecord(this, memory.ENGRAM_TABLE)) yield value as unknown as memory.EngramRecord;
   }

@@ -1,6 +1,6 @@
 /**
- * The protocol by which other processes use an open memory, over its host's command socket. Only the same operating system user can
- * reach it. `connection.ts` adds failover.
+ * The RPC protocol by which other processes call the process that has a memory open (the holder), over its host's command socket.
+ * Only the same operating system user can reach that socket. `connection.ts` adds failover.
  */
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
@@ -13,12 +13,15 @@ import { MemoryRefused } from './errors.ts';
 import { addressOf, idOf, passphraseOf } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 
-const IDENTIFY_MS = 30_000; // a large memory answers once it has opened
+const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files
-const PART_BYTES = 45_000; // in base 64, below the socket's limit for one request
+const PART_BYTES = 45_000; // stays below the socket's limit for one request in base64
 const UPLOAD_KEPT_MS = 60_000;
 
-/** Their arguments and results are JSON. A call is repeated if the process ends before it answers. */
+/**
+ * The methods of `Memory` that can be called remotely. Their arguments and results are JSON. A call is retried if the holder
+ * exits before it answers.
+ */
 export const METHODS = [
   'recall',
   'embed',
@@ -59,13 +62,16 @@ const INTENTS: readonly Contract[] = [
 
 /** The part of a memory that `skein memory` needs. */
 export type MemoryAccess = Pick<Memory, (typeof METHODS)[number] | 'agent' | 'card' | 'say' | 'close'> & {
-  /** `recall` with the stored record of each result, so that nothing is read that the search may not return. */
+  /**
+   * Like `recall`, but also returns each result's stored record. There is no remote read by id, which would bypass the search's
+   * access checks.
+   */
   recallRecords(request: memory.RecallRequest): Promise<memory.Recalled & { records: (memory.EngramRecord | null)[] }>;
 };
 
 /** The process that has a memory open. */
 export interface Holder extends Pick<Memory, 'agent' | 'card'> {
-  /** It has the memory open for one task only. */
+  /** Whether it has the memory open for only one short task. */
   readonly brief: boolean;
 }
 
@@ -95,7 +101,7 @@ export function callMemory(
   });
 }
 
-/** The serving side. */
+/** Returns the command handlers with which the holder serves other processes. */
 export function memoryCommands(
   ready: Promise<Memory>,
   scrubbed: () => Promise<void>,
@@ -133,8 +139,8 @@ export function storeOf(options: MemoryOptions): string {
 }
 
 /**
- * Null if no process serves the memory. `wanted` asks a brief holder to close it. Throws `MemoryRefused` if the memory is encrypted
- * with another passphrase.
+ * Identifies the holder, or returns null if no process serves the memory. `wanted` asks a brief holder to close it.
+ * @throws MemoryRefused if the memory is encrypted with another passphrase.
  */
 export async function findHolder(options: MemoryOptions, wanted = false): Promise<Holder | null> {
   const request = { verb: 'memory', method: 'identify', wanted, proof: proofFor(options) };
@@ -147,7 +153,8 @@ export async function callHolder(options: MemoryOptions, method: string, args: r
   const [store, proof] = [storeOf(options), proofFor(options)];
   const ask = async (request: object): Promise<Answered> =>
     resultOf(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
-  const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1); // JSON would turn them into null
+  // Drop trailing undefined arguments, which JSON would turn into null.
+  const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
   const bytes = Buffer.from(JSON.stringify(given));
   if (bytes.length <= PART_BYTES) return ask({ method, args: given });
   const upload = randomUUID();
@@ -158,7 +165,7 @@ export async function callHolder(options: MemoryOptions, method: string, args: r
   return ask({ method, upload, part: Math.ceil(bytes.length / PART_BYTES) });
 }
 
-/** Arguments that are too large for one request. */
+/** Reassembles arguments that are too large for one request. */
 class Uploads {
   readonly #pending = new Map<string, { readonly parts: Buffer[]; readonly expiry: NodeJS.Timeout }>();
 
@@ -172,7 +179,7 @@ class Uploads {
     return upload.parts.push(Buffer.from(part, 'base64'));
   }
 
-  /** Null if parts are missing, because they went to an earlier holder. */
+  /** Returns the uploaded arguments, or null if parts are missing because they went to an earlier holder. */
   take(id: string, count: number): unknown {
     const upload = this.#pending.get(id);
     this.#pending.delete(id);

@@ -1,4 +1,7 @@
-/** What a memory's client works out or waits for when it deals with other replicas. */
+/**
+ * Functions that the memory's client uses for replication: adding a peer to a scope, and waiting for a membership or for message
+ * delivery.
+ */
 import { host as hosts, type memory } from '../../core/contracts/index.ts';
 import { TimeoutError } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -13,7 +16,10 @@ const DELIVERED_MS = 5000;
 
 type Replicate = typeof memory.ReplicateIntent extends Contract<infer T> ? T : never;
 
-/** The request that adds a peer and authors to a scope; null if it has them. `here` is this host's region. */
+/**
+ * Builds the request that adds a peer and its authors to a scope, or returns null if the scope already has them. `here` is this
+ * host's region.
+ */
 export function withReplica(
   records: MemoryRecords,
   here: string | null,

@@ -1,4 +1,4 @@
-/** Carries the requests of a memory's client to its actor, and matches the events that answer them. */
+/** Sends the requests of a memory's client to the `memory` actor, and matches reply events to the requests that wait for them. */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
 import { checkArgument, getField, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
@@ -22,11 +22,14 @@ const aCaller = is.shape<MemoryCaller>({
 
 /** On whose behalf a request is made, when several agents use one open memory. */
 export interface MemoryCaller {
-  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. Default: the memory's own. */
+  /**
+   * The agent, as `agent:<realm>/<name>`. It is the author of new memories, the policy principal, and the owner of the scope
+   * `agent`. Default: the memory's own agent.
+   */
   readonly agent?: string;
-  /** The id of an end user. What is learned is then theirs unless it names a `scope`, and a search covers their memories too. */
+  /** The id of an end user. New memories then go into that user's scope unless they name another, and searches include it. */
   readonly user?: string | undefined;
-  /** @internal In place of `user`: the `user` of a fleet's message, which has been shortened if it was long. */
+  /** @internal Replaces `user` for a fleet's message, whose `user` field has already been shortened if it was long. */
   readonly userKey?: string | undefined;
   /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
   readonly correlation?: string;
@@ -63,7 +66,7 @@ export class MemoryRequests {
     return this.requestFor(caller, memory.LearnIntent, request);
   }
 
-  /** Returns the id of the memory that was written. */
+  /** Sends a write request for a caller, waits for its consistency level, and returns the id of the memory. */
   async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
     const answer = (await this.#host.say(
       contract,
@@ -103,7 +106,10 @@ export class MemoryRequests {
     }
   }
 
-  /** Sends a request and waits for the event that answers it. `about` gives the event's key; the default is the request id. */
+  /**
+   * Sends a request and waits for the event that answers it. `about` returns the key on which the event is matched, which
+   * defaults to the request's id.
+   */
   async requestEvent<T>(
     contract: Contract,
     data: unknown,
@@ -162,7 +168,7 @@ export class MemoryRequests {
     if (type === memory.HeardEvent.type) {
       const { from, text, question, until } = data as memory.Heard;
       if (until !== null && question !== null && text !== null) {
-        void this.#reply(from, question, text).catch(() => {}); // the caller's `ask` times out
+        void this.#reply(from, question, text).catch(() => {}); // on failure, the other agent's `ask` times out
         return;
       }
     }
@@ -175,7 +181,7 @@ export class MemoryRequests {
   }
 }
 
-/** The actor knows an end user as an instance that all agents share. */
+/** Adds the caller's end user to a request. The actor represents a user as a special `instance` that all agents share. */
 function forUser<T>(request: T, caller: MemoryCaller): T {
   const user = caller.user === undefined ? caller.userKey : userKey(caller.user);
   const instance = getField(request, 'instance');
@@ -196,7 +202,7 @@ interface Pages {
   readonly offers: Offer;
 }
 
-/** The key of an event that does not carry its request's id. */
+/** Returns the key on which to match an event that does not carry its request's id, or null for other events. */
 function aboutOf(type: string, data: unknown): string | null {
   if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
   if (type === memory.HeardEvent.type) return (data as memory.Heard).question;

@@ -1,4 +1,7 @@
-/** Encrypts what a memory puts on a server. The first byte of a stored value says whether it is encrypted. */
+/**
+ * Encrypts the values that a memory writes to a shared store, such as Redis. The first byte of a stored value says whether it is
+ * encrypted.
+ */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { masterOf } from '../../../runtime/embedded/index.ts';
@@ -7,13 +10,13 @@ import { MemoryRefused } from '../errors.ts';
 const [PLAIN, ENCRYPTED] = [0, 1];
 const [NONCE_BYTES, TAG_BYTES] = [12, 16];
 
-/** `context` names the value, and is authenticated with it. `open` throws if the key is wrong. */
+/** Authenticated encryption. `context` identifies the value and is authenticated with it. `open` throws if the key is wrong. */
 export interface Cipher {
   seal(bytes: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
   open(sealed: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
 }
 
-/** AES-256-GCM with a key that is derived from a memory's passphrase. Null if it has none. */
+/** Returns an AES-256-GCM cipher whose key is derived from a memory's passphrase, or null if the passphrase is empty. */
 export function passphraseCipher(name: string, passphrase: string = process.env.SKEIN_MEMORY_KEY ?? ''): Cipher | null {
   if (passphrase === '') return null;
   const key = masterOf(passphrase, `shared memory ${name}`);
@@ -37,7 +40,7 @@ export async function sealValue(cipher: Cipher | null, bytes: Uint8Array, contex
   );
 }
 
-/** Returns a copy. `server` is named in errors. */
+/** Decodes a stored value into a new buffer, decrypting it if needed. `server` names the store in errors. */
 export async function openValue(cipher: Cipher | null, stored: Uint8Array, context: string, server: string): Promise<Uint8Array> {
   if (stored[0] === PLAIN) return new Uint8Array(stored.subarray(1));
   const advice = 'use the same key or SKEIN_MEMORY_KEY as the other replicas';

@@ -3,7 +3,7 @@ import { messageOf } from '../../../../core/kernel/index.ts';
 
 const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
 const DETAIL_CHARS_MAX = 200;
-/** llama.cpp answers an input that is too long with 500. */
+/** HTTP statuses that the input may have caused. llama.cpp answers an input that is too long with 500. */
 const MAYBE_INPUT: ReadonlySet<number> = new Set([400, 413, 422, 500]);
 
 /** An embedding model of the AI SDK, such as `openai.embedding('text-embedding-3-small')`. */
@@ -21,16 +21,20 @@ export interface EmbeddingModel {
 
 export interface Provider {
   readonly model: string;
-  /** The subject of an error message. It contains no secret. */
+  /** How error messages name the provider. It contains no secret. */
   readonly label: string;
   readonly batchMax: EmbeddingModel['maxEmbeddingsPerCall'];
-  /** The vectors as they were received, not yet validated. `onUsage` gets the tokens that a billable answer reports. @throws EmbeddingError */
+  /**
+   * Returns the vectors as received, without validation. `onUsage` is called with the token count that a billable response
+   * reports.
+   * @throws EmbeddingError
+   */
   embed(texts: readonly string[], signal: AbortSignal, onUsage: (tokens: unknown) => void): Promise<unknown>;
 }
 
 export class EmbeddingError extends Error {
   override readonly name = 'EmbeddingError';
-  /** `input`: one of the texts may be the cause. */
+  /** `input` means that one of the texts may be the cause. */
   readonly kind: 'input' | 'timeout' | 'unavailable';
   /** The provider's own explanation. It can quote the input, so it is shown only for a text that is not the user's. */
   readonly detail: string;
@@ -59,7 +63,7 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
   const post = async (input: readonly string[], signal: AbortSignal): Promise<readonly [Response, string]> => {
     const body = JSON.stringify({ model, input, encoding_format: 'float' });
     try {
-      // A redirect would send the texts to a server that the user did not name.
+      // Do not follow redirects, which would send the texts to a server that the user did not name.
       const response = await fetch(url, { method: 'POST', headers, body, signal, redirect: 'manual' });
       return [response, await textOf(response, label)];
     } catch (error) {
@@ -98,7 +102,7 @@ export function sdkProvider(model: EmbeddingModel): Provider {
         onUsage((Object(usage) as { readonly tokens?: unknown }).tokens);
         return embeddings;
       } catch (error) {
-        // The SDK's messages can quote a key, and only the model knows which text that is.
+        // Do not pass on the SDK's message. It can quote the API key, which is unknown here and so cannot be masked.
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
         if (typeof statusCode === 'number' && statusCode >= 300)
           throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
@@ -117,7 +121,7 @@ interface SdkError {
 }
 
 function statusError(label: string, status: number, detail: string, retryAfter: string | null | undefined): EmbeddingError {
-  // These responses often quote a part of the key.
+  // Drop the detail, because these responses often quote a part of the key.
   if (status === 401 || status === 403) return new EmbeddingError('unavailable', `${label} refused the API key (HTTP ${status})`);
   const kind = MAYBE_INPUT.has(status) ? 'input' : 'unavailable';
   return new EmbeddingError(kind, `${label} answered with HTTP ${status}`, detail, Number(retryAfter) * 1000 || 0);
@@ -149,7 +153,10 @@ function explanationOf(body: ReturnType<typeof parsed>): string {
   return candidates.find((candidate) => typeof candidate === 'string') ?? '';
 }
 
-/** The entries of `data` may come in any order. Some servers leave out `index`, or only the index 0. */
+/**
+ * Returns the embeddings in input order. The entries of `data` may come in any order, and some servers omit `index`, always or
+ * when it is 0.
+ */
 function inOrder(data: unknown): unknown {
   if (!Array.isArray(data)) return null;
   const entries = data.map((entry) => Object(entry) as { readonly index?: unknown; readonly embedding?: unknown });

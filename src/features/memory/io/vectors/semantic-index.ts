@@ -1,4 +1,7 @@
-/** Semantic search over a memory: bounds the time that a recall waits for the model, and reports what it could not search. */
+/**
+ * Semantic search over a memory's embeddings. It bounds the time that a recall waits for the model, and reports what it could not
+ * search as `gaps`.
+ */
 import { messageOf } from '../../../../core/kernel/index.ts';
 import type { Similar, SimilarResult } from '../recall/similar.ts';
 import { Backfill } from './backfill.ts';
@@ -8,9 +11,9 @@ import { EmbeddingError } from './providers.ts';
 import type { Tracker } from './tracker.ts';
 import type { Vector } from './vector.ts';
 
-const CANDIDATES = 200; // more than any limit, because duplicates are merged
-const SHARE_OF_BEST = 0.5; // a memory with less of the best similarity would only fill the result
-const PAUSE_TIMEOUTS = 2; // after a timeout, recalls do not wait for the provider for this many times as long
+const CANDIDATES = 200; // more than any result limit, because duplicates are merged afterwards
+const SHARE_OF_BEST = 0.5; // hits below this fraction of the best similarity are dropped as noise
+const PAUSE_TIMEOUTS = 2; // after a timeout, recalls skip the provider for this multiple of the timeout
 const WARNING_EVERY_MS = 600_000;
 const REASON_CHARS_MAX = 400;
 
@@ -36,7 +39,7 @@ export class SemanticIndex implements Similar {
   readonly #isBrief: boolean;
   #verifying: Promise<void> | null = null;
   #pause: { readonly until: number; readonly error: EmbeddingError } | null = null;
-  /** A recall has waited in vain for the chunks up to this number, so later recalls wait only for newer ones. */
+  /** A recall has already timed out waiting for the chunks up to this number, so later recalls wait only for newer ones. */
   #backlogTo = 0;
   #warnedAt = -Infinity;
 
@@ -52,7 +55,9 @@ export class SemanticIndex implements Similar {
     if (!this.#isBrief) this.#backfill.wake();
   }
 
-  /** The memories of `scopes` that are most similar to `text`, best first. It never rejects: a failure is a gap. */
+  /**
+   * Returns the memories of `scopes` that are most similar to `text`, best first. Never rejects: a failure is reported in `gaps`.
+   */
   async near(text: string, scopes: readonly string[], _?: number, accepts?: (id: string) => boolean): Promise<SimilarResult> {
     if (this.#pause !== null && performance.now() < this.#pause.until) return keywordsOnly(this.#pause.error);
     const { timeoutMs } = this.#embedder.options;
@@ -82,7 +87,8 @@ export class SemanticIndex implements Similar {
           file.requeueRejected();
           this.#backfill.distrust();
         }
-        // A run verifies the model itself, and outlasts `timeoutMs`, so that it notices a provider that never answers.
+        // Verify the model here only if nothing is pending. A backfill run does it itself, and outlasts `timeoutMs`, so it also
+        // notices a provider that never answers.
         if (file.pending(1).length === 0)
           await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
         if (failure !== null) return;
@@ -106,7 +112,7 @@ export class SemanticIndex implements Similar {
   async #embedQuery(text: string, signal: AbortSignal): Promise<Vector> {
     this.#verifying ??= this.#backfill.verify(signal).finally(() => (this.#verifying = null));
     const [verified, embedded] = await Promise.allSettled([this.#verifying, this.#embedder.query(text, signal)]);
-    if (verified.status === 'rejected') throw verified.reason; // its message has the provider's explanation
+    if (verified.status === 'rejected') throw verified.reason; // preferred, because its message has the provider's explanation
     if (embedded.status === 'rejected') throw embedded.reason;
     const query = embedded.value;
     if (query === null) throw this.#embedder.invalid('no vector for the query');
@@ -150,7 +156,7 @@ export class SemanticIndex implements Similar {
     ];
   }
 
-  /** Callers such as `ctx.recall` do not see gaps, so a program's log gets a warning too. */
+  /** Handles a failure. It also emits a rate-limited warning, because callers such as `ctx.recall` do not see gaps. */
   #failed(error: unknown): void {
     if (this.#closed.aborted) return;
     this.#tracker.recover(error);

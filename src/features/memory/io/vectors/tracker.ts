@@ -1,6 +1,7 @@
 /**
- * Keeps a vector file in step with the committed memories, whether or not a model is configured. A file that was closed at the
- * store's position is current. Any other is compared with all memories, which embeds nothing again.
+ * Keeps the vector file in step with the committed memories, whether or not an embedding model is configured. Each commit has a
+ * unique position, and the file saves the last one when it closes. If that differs from the store's position on opening, the file
+ * is compared with all memories. Unchanged text is not embedded again.
  */
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -27,7 +28,7 @@ export class Tracker implements Follower {
   readonly #changes = new Map<string, string | null>();
   #file: VectorFile | null = null;
   #state: 'starting' | 'started' | 'closed' = 'starting';
-  /** While the file may differ from the store: the id up to which they have been compared. */
+  /** The id up to which the file has been compared with the store, or null if no comparison is needed. */
   #comparedTo: string | null = null;
   #openedAt: string | null = null;
   #position: string | null = null;
@@ -38,7 +39,10 @@ export class Tracker implements Follower {
     this.#onChange = onChange;
   }
 
-  /** Call it once the store is held. @throws NewerFormatError */
+  /**
+   * Opens an existing file. Call it once this process has locked the memory's store.
+   * @throws NewerFormatError
+   */
   start(): void {
     const { path, keys } = this.#options;
     this.#state = 'started';
@@ -56,7 +60,7 @@ export class Tracker implements Follower {
     const isKnown = position === this.#position;
     this.#position = position;
     if (this.#state === 'starting' && this.#changes.size === 0) this.#openedAt = position;
-    else if (!isKnown) this.#invalidate(); // a commit that was reported as failed is in the store
+    else if (!isKnown) this.#invalidate(); // a commit that was reported as failed did reach the store
   }
 
   committed(writes: readonly RecordWrite[], position: string): void {
@@ -105,7 +109,7 @@ export class Tracker implements Follower {
     if (isDamage(error) && this.#state === 'started') this.#discard();
   }
 
-  /** Call it after the last commit. */
+  /** Saves the position and closes the file. Call it after the last commit. */
   async close(): Promise<void> {
     try {
       if (this.#file !== null) (await this.current()).position = this.#position;
@@ -125,7 +129,7 @@ export class Tracker implements Follower {
       if (this.#state !== 'started') return;
       this.flush();
     } catch (error) {
-      this.#invalidate(); // bounds the changes that are held while the disk is full
+      this.#invalidate(); // drop the buffered changes, so that they cannot pile up while the disk is full
       this.recover(error);
     }
     this.#onChange();

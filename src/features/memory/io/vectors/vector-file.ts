@@ -1,6 +1,7 @@
 /**
- * The SQLite file with a memory's vectors and the queue of chunks that have none yet. It has ordinary tables and no text, so a
- * process without sqlite-vec or a model can erase from it. In an encrypted memory, vectors and digests are encrypted.
+ * The SQLite file with a memory's embedding vectors, and the queue of text chunks that have none yet. It has only ordinary tables
+ * and stores digests instead of text, so a process without sqlite-vec or a model can erase from it. In an encrypted memory,
+ * vectors and digests are encrypted.
  */
 import { closeSync, existsSync, openSync, rmSync } from 'node:fs';
 import { DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from 'node:sqlite';
@@ -47,7 +48,10 @@ export class VectorFile {
   /** The vectors up to this number are in `decrypted.vector`. */
   #decryptedTo = 0;
 
-  /** Creates the file, or replaces a damaged one. @throws NewerFormatError */
+  /**
+   * Opens the file, creating it if it is missing or damaged.
+   * @throws NewerFormatError
+   */
   static open(path: string, keys: SegmentKeys | null): VectorFile {
     try {
       return new VectorFile(path, keys);
@@ -84,7 +88,7 @@ export class VectorFile {
     }
   }
 
-  /** The position of the store when this file was last closed, or null. */
+  /** Identifies the last commit of the memory's store when this file was closed, or is null. */
   get position(): string | null {
     return JSON.parse(this.#setting('position') ?? 'null') as string | null;
   }
@@ -98,7 +102,7 @@ export class VectorFile {
     return name === null || probe === null ? null : { name, probe: fromBytes(Buffer.from(probe, 'base64')) };
   }
 
-  /** Deletes all vectors and queues every chunk. */
+  /** Records a new model, deletes all vectors and queues every chunk again. */
   replaceModel({ name, probe }: Fingerprint): void {
     this.transaction(() => {
       for (const table of this.#vectorTables) this.#run(`DELETE FROM ${table}`);
@@ -131,7 +135,7 @@ export class VectorFile {
     return rows.map(({ id }) => id as string);
   }
 
-  /** The latest first. */
+  /** Returns the queued chunks numbered up to `upTo`, newest first. */
   pending(limit: number, upTo: number = Number.MAX_SAFE_INTEGER): readonly PendingChunk[] {
     const rows = this.all(
       `SELECT n, id, digest FROM chunk WHERE state = ${PENDING} AND n <= ? ORDER BY n DESC LIMIT ?`,
@@ -145,7 +149,9 @@ export class VectorFile {
     }));
   }
 
-  /** Null marks a chunk as rejected. A chunk that was deleted in the meantime gets no vector. */
+  /**
+   * Stores the chunks' vectors. A null vector marks its chunk as rejected. A chunk that was deleted in the meantime is skipped.
+   */
   store(chunks: readonly PendingChunk[], vectors: readonly (Vector | null)[]): void {
     this.transaction(() => {
       for (const [i, { n, id }] of chunks.entries()) {
@@ -182,7 +188,10 @@ export class VectorFile {
     return this.all(`SELECT count(DISTINCT id) AS n FROM chunk WHERE id NOT IN (${incomplete})`)[0]!['n'] as number;
   }
 
-  /** The name of a table that has the vectors up to the number `last` in plain form. For an encrypted memory it is in RAM. */
+  /**
+   * Returns the name of a table with the unencrypted vectors up to the number `last`. For an encrypted memory, that table is in
+   * RAM.
+   */
   plainTable(last: number): string {
     if (this.#keys === null) return 'main.vector';
     const rows = this.all('SELECT n, id, scope, bytes FROM main.vector WHERE n > ? AND n <= ?', this.#decryptedTo, last);
@@ -296,8 +305,8 @@ export function removeVectors(path: string): void {
 }
 
 /**
- * Deletes the vectors of `ids`, rewrites the file, and rotates its key. Hold the memory's store meanwhile. If that fails, the file is
- * deleted: the remaining vectors can be computed again.
+ * Deletes the vectors of `ids`, rewrites the file, and rotates its key. The caller must hold the lock on the memory's store. On a
+ * failure the file is deleted, since the remaining vectors can be computed again.
  */
 export function purgeVectors(path: string, keys: SegmentKeys | null, ids: Iterable<string> = []): void {
   if (!existsSync(path)) return;

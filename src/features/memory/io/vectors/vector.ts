@@ -1,6 +1,6 @@
 /**
- * Vectors with one byte for each dimension. Cosine similarity ignores length, so each is scaled to use the whole range, which takes
- * a quarter of the space of 32-bit floats.
+ * Embedding vectors quantized to one signed byte per dimension, a quarter of the size of 32-bit floats. Cosine similarity ignores
+ * magnitude, so each vector is scaled to use the whole range.
  */
 export type Vector = Int8Array;
 
@@ -9,7 +9,7 @@ export function quantize(values: readonly number[]): Vector {
   return Int8Array.from(values, (value) => (largest === 0 ? 0 : Math.round((value / largest) * 127)));
 }
 
-/** From -1 to 1. It is 0 if the dimensions differ or a vector is zero. */
+/** Returns the cosine similarity, from -1 to 1. It is 0 if the dimensions differ or a vector is zero. */
 export function cosine(a: Vector, b: Vector): number {
   if (a.length !== b.length) return 0;
   let [product, squaresOfA, squaresOfB] = [0, 0, 0];
@@ -21,7 +21,7 @@ export function cosine(a: Vector, b: Vector): number {
   return product === 0 ? 0 : product / Math.sqrt(squaresOfA * squaresOfB);
 }
 
-/** The mean direction of vectors that are not zero. */
+/** Returns the mean direction of the vectors, which must not be zero. */
 export function mean(vectors: readonly Vector[]): Vector {
   const lengths = vectors.map((vector) => Math.hypot(...vector));
   return quantize(Array.from(vectors[0]!, (_, i) => vectors.reduce((sum, vector, j) => sum + (vector[i] ?? 0) / lengths[j]!, 0)));
