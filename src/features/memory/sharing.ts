@@ -1,4 +1,4 @@
-/** Decides which scopes a sync offers to a peer. */
+/** Decides which memory scopes a sync over a stream offers to the peer. */
 import { type ScopeSettings, wholeOf } from './core/index.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { agentOf, isOfAnother } from './names.ts';
@@ -15,8 +15,9 @@ export interface Met {
 }
 
 /**
- * The scopes offered to a peer. Instance scopes are never offered. A private scope goes only to its own agent or to a configured
- * replica, and a federation's scopes only to its members. A relay gets nothing but its federations (`only`).
+ * Returns the scopes to offer to a peer. Instance scopes are never offered. A private scope goes only to its own agent or to a
+ * configured replica, and a federation's scopes only to its members. `only` limits the sync to these scopes. It is set for a
+ * relay, which just stores and forwards its federations' scopes.
  */
 export type Sharing = (peer: Met) => {
   readonly scopes: readonly string[];
@@ -60,14 +61,14 @@ export function sharing(given: MemoryOptions): Sharing {
   };
 }
 
-/** What one side of a sync offers. `isList`: the caller gave a list of scopes instead of rules. */
+/** What one side of a sync offers. `isList` means that the caller gave a list of scopes instead of rules. */
 export type Offered = ReturnType<Sharing> & { readonly isList?: boolean };
 
-/** The scopes of a sync, membership scopes first. Both sides compute the same list. */
+/** Returns the scopes to sync, with federations' control scopes first. Both sides compute the same list. */
 export function agreedScopes(mine: Offered & Pick<Met, 'agent'>, theirs: Offered & Pick<Met, 'agent'>): readonly string[] {
   const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
-  // Asking for a private scope is not enough. It must be the scope of the agent that operates both sides, or both must name it;
-  // the lists of one operator are combined.
+  // A private scope needs the consent of both sides. A side consents by offering it. If one agent operates both sides, a side
+  // also consents to that agent's own scope, and to any scope if it gave an explicit list.
   const consents = ({ scopes, isList = false, agent }: typeof mine, scope: string): boolean =>
     scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOfAnother(agent, scope)));
   const isShared = (scope: string): boolean =>

@@ -1,4 +1,4 @@
-/** Counts what a memory holds. */
+/** Computes a memory's statistics: counts of entries, scopes and conflicts, and the sync state. */
 import type { memory } from '../../core/contracts/index.ts';
 import { eachRecord } from '../../core/ports/index.ts';
 import { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics, type Trouble } from './core/index.ts';

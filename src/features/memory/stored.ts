@@ -1,4 +1,4 @@
-/** The memories of a state directory, with and without a host name, found without opening them. */
+/** Lists the memories of a state directory without opening them: the default one, and those opened with a `host` name. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
@@ -8,7 +8,7 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 
 export interface StoredMemory {
-  /** The `host` option that opens it; null for the memory without one. */
+  /** The `host` option that opens it, or null for the default memory. */
   readonly host: string | null;
   readonly realm: string;
   /** Its name in `skein verify --all`. */
@@ -19,7 +19,7 @@ export interface StoredMemory {
   readonly isEncrypted: boolean;
 }
 
-/** The memory without a name comes first. */
+/** Lists the stored memories, with the default one first. */
 export function listMemories(home: string): readonly StoredMemory[] {
   const directory = join(home, 'memory');
   if (!existsSync(directory)) return [];
@@ -34,7 +34,10 @@ export function listMemories(home: string): readonly StoredMemory[] {
   );
 }
 
-/** Another realm can have a host of the same name that is not a memory, such as the shard of a fleet. */
+/**
+ * Returns the stored hosts that are memories with this name. Another realm can have a host of the same name that is not a memory,
+ * such as a fleet's shard.
+ */
 function hostsOf(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
   const named = hosts.filter(({ realm, id }) => id === hostId(realm, name));
   if (named.length === 1) return named;
@@ -43,7 +46,10 @@ function hostsOf(name: string, hosts: readonly StoredHost[]): readonly StoredHos
   );
 }
 
-/** The names of the memories that were opened with `host`: each has a signing key, in its directory or among its encrypted keys. */
+/**
+ * Returns the names of the memories that were opened with `host`. They are found by their signing keys, in a seed file or an
+ * encrypted key file.
+ */
 export function hostNames(home: string): readonly string[] {
   const directory = join(home, 'memory');
   const files = existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : [];

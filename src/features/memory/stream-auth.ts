@@ -1,6 +1,7 @@
 /**
- * Authenticates a sync stream. Each side signs both greetings, which hold fresh X25519 keys, with its memory's Ed25519 key. Everything
- * after that carries a tag under the agreed key of its direction. design/formats/identity.md describes the exchange.
+ * Authenticates the stream over which two memories sync. Each side signs both greetings, which contain ephemeral X25519 keys,
+ * with its memory's Ed25519 key. Everything after that carries an HMAC tag under the agreed key for its direction.
+ * `design/formats/identity.md` describes the exchange.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { hex } from '../../core/kernel/index.ts';
@@ -36,15 +37,17 @@ export class StreamAuth {
   }
 
   /**
-   * Follows the greetings. Returns the function that exchanges the last line of the handshake, or null if the peer is of a release
-   * without authentication. Throws `MemoryRefused` if either side does not accept the other.
+   * Runs after the greetings. Returns the function that exchanges the last line of the handshake, or null if the peer's release
+   * does not support authentication.
+   * @throws MemoryRefused if either side does not accept the other.
    */
   async authenticate(line: Line, own: Greeting, peer: Greeting): Promise<((value: object) => Promise<unknown>) | null> {
     if (peer.ephemeral === undefined) {
       if (this.#trusted === undefined) return null;
       throw denied('the peer cannot prove its key: upgrade Skein there');
     }
-    // The card's agent is not compared: the CLI operates a program's memory as the user who runs it.
+    // A trusted card must match the key and host, but not the agent, because the CLI operates a program's memory as the user who
+    // runs it.
     if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {
       line.sendLine({ untrusted: true });
       throw denied(
@@ -77,7 +80,10 @@ export class StreamAuth {
   }
 }
 
-/** A tag covers the frame's position, so a frame that is dropped, repeated or moved fails like one that is changed. */
+/**
+ * Creates the HMAC tags of both directions. A tag covers the frame's position, so a dropped, repeated or reordered frame fails
+ * like a modified one.
+ */
 function frameTags(sendKey: Uint8Array, receiveKey: Uint8Array): FrameTags {
   let [sent, received] = [0, 0];
   const tagOf = (key: Uint8Array, position: number, bytes: Uint8Array): Buffer =>

@@ -1,6 +1,6 @@
 /**
- * Adds peers at the end of a stream to the bus of an open memory. Messages of the sync protocol travel as their bytes, and all others
- * as CloudEvents: shares, messages between agents, and snapshots.
+ * Extends the message bus of an open memory with peers that are connected over a byte stream. Sync protocol messages travel as
+ * raw bytes. All others, such as shares, messages between agents and snapshots, travel as CloudEvents.
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
@@ -11,10 +11,13 @@ import { inProcessBus } from '../../runtime/embedded/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryOptions } from './options.ts';
 
-/** The first byte of a CloudEvent, and of no message of the sync protocol. */
+/** The first byte of a JSON CloudEvent (`{`). No sync protocol message starts with it. */
 export const CLOUD_EVENT = 0x7b;
 
-/** Neither these nor session messages are stored or retried by the host, so their age does not matter. */
+/**
+ * Message types that get the local time on arrival. Like sync protocol messages, they are never stored or retried, so their age
+ * does not matter.
+ */
 const TIMELESS: ReadonlySet<string> = new Set([memory.SnapshotIntent.type, memory.SnapshotEvent.type, memory.HeadsState.type]);
 
 export interface Route {
@@ -22,18 +25,18 @@ export interface Route {
   readonly own: string;
   /** The address under which this memory knows the peer. */
   readonly peer: string;
-  /** The peer is a copy or a namesake with the same address, so each side knows the other under an alias. */
+  /** Whether the peer has this memory's own address, as a copy does. Each side then knows the other under an alias. */
   readonly isAlias: boolean;
 }
 
-/** Where the frames for a peer go. */
+/** Sends frames to a peer. `pressed` signals backpressure. */
 export interface FrameSink {
   send(bytes: Uint8Array): void;
   readonly pressed: boolean;
 }
 
 export interface Connection {
-  /** Takes a frame from the peer. */
+  /** Handles a frame from the peer. */
   receive(bytes: Uint8Array): void;
   close(): void;
 }
@@ -45,14 +48,14 @@ export class StreamBus {
   readonly #onClose: (() => void)[] = [];
   #base: (Bus & Membership) | null = null;
   #inbound: Bus | null = null;
-  /** The host's time minus the monotonic time. A host runs ahead of the wall clock after that was set back. */
+  /** The host's time minus the monotonic time. The host's time is ahead of the wall clock if that was set back. */
   #hostOffset = -Infinity;
 
   constructor({ brief = false, bus, peers = 'none' }: MemoryOptions) {
     this.#isPrivate = bus === undefined ? peers === 'none' : brief;
   }
 
-  /** The host's bus, with the connected peers as further addresses. */
+  /** Wraps the host's bus, so that messages for connected peers go to their streams. */
   wrap(base: Bus & Membership): Bus & Membership {
     const inbound = inProcessBus({ now: () => Date.now(), onUndelivered: () => {} });
     [this.#base, this.#inbound] = [base, inbound];
@@ -84,7 +87,7 @@ export class StreamBus {
     };
   }
 
-  /** Whether a message came over a stream. It has no signature: the stream is the credential. */
+  /** Whether a message came over a stream. Such a message has no signature, because access to the stream is the credential. */
   carries(envelope: Envelope): boolean {
     return this.#carried.has(envelope);
   }
@@ -93,7 +96,8 @@ export class StreamBus {
     if (this.#sinks.has(peer))
       throw new MemoryRefused('unavailable', `a sync with ${peer} is already in progress: retry when it has ended`);
     this.#sinks.set(peer, sink);
-    // Durable messages that have waited for this peer leave now. A sync session starts over, so its messages are stale.
+    // Attaching the peer flushes the durable messages queued for it. Queued sync messages are stale and dropped, because the
+    // session starts over.
     if (this.#isPrivate) {
       this.#base!.attach(peer, (envelope) => {
         if (envelope.type !== memorySync.SessionEvent.type) forward(envelope, sink);
@@ -102,7 +106,7 @@ export class StreamBus {
     }
     return {
       receive: (bytes) => {
-        // Sync messages get this host's time, or it would drop them as expired when the clocks differ.
+        // Sync messages get this host's time, or the host would drop them as expired when the clocks differ.
         const time = Math.max(Date.now(), Math.floor(this.#hostOffset + performance.now()));
         const read = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own, time);
         if (read === null || this.#sinks.get(peer) !== sink) return;
@@ -145,7 +149,7 @@ function sessionEvent(bytes: Uint8Array, source: string, audience: string, time:
   return makeEnvelope(memorySync.SessionEvent, { bytes: base64(bytes) }, headers);
 }
 
-/** Null unless it is a valid event from the peer to this host. */
+/** Parses a CloudEvent and translates aliases. Returns null unless it is a valid event from the peer to this host. */
 function readEvent(bytes: Uint8Array, { own, peer, isAlias }: Route): Envelope | null {
   const read = readCloudEvent(bytes, Date.now());
   if (!read.ok) return null;
@@ -155,7 +159,7 @@ function readEvent(bytes: Uint8Array, { own, peer, isAlias }: Route): Envelope |
   return { ...read.value, source: peer + source.slice(own.length), audience: own + audience.slice(hostOf(audience).length) };
 }
 
-/** `host:<realm>/<id>` of an address at that host. */
+/** Returns the `host:<realm>/<id>` prefix of an address. */
 function hostOf(address: string): string {
   return address.split('/', 2).join('/');
 }

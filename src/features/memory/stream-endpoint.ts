@@ -1,6 +1,6 @@
 /**
- * Connects a stream to a memory that is open, in this process or in another. A program that has the memory open takes calls on its
- * command socket, and exchanges the peer's frames over a second socket that only the same user can reach.
+ * Connects a sync stream to an open memory, in this process or another. Another program that has the memory open takes calls on
+ * its command socket, and exchanges the peer's frames over a second socket that only the same user can reach.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -19,10 +19,10 @@ import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
 import { Line } from './stream-line.ts';
 
 const VERB = 'memory-sync';
-const CALL_MS = 86_400_000; // merging a large memory takes long, and a program that dies closes the socket
+const CALL_MS = 86_400_000; // very long, because merging a large memory is slow and a crash closes the socket anyway
 const DETECT_MS = 30_000;
 
-/** Their arguments and results are JSON. */
+/** The methods of `Memory` that a sync calls. Their arguments and results are JSON. */
 const METHODS = [
   'peers',
   'federations',
@@ -42,7 +42,7 @@ export type SyncedMemory = Pick<Memory, (typeof METHODS)[number]>;
 /** A memory with one peer connected. */
 export interface Endpoint {
   readonly memory: SyncedMemory;
-  /** Takes a frame from the peer. */
+  /** Handles a frame from the peer. */
   receive(bytes: Uint8Array): void;
   close(): Promise<void>;
 }
@@ -121,7 +121,7 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
     });
 }
 
-/** Null if no program serves this memory. */
+/** Returns access to the memory in the program that has it open, or null if no program serves it. */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
   const store = storeOf(options);
   const proof = proofOf(passphraseOf(options));
@@ -155,7 +155,7 @@ function storeOf(options: MemoryOptions): string {
   return join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
 }
 
-/** Listens on a private socket until `invite` has made somebody connect to it. */
+/** Listens on a private socket, passes its path to `invite`, and returns the first connection. */
 async function acceptOne(invite: (path: string) => Promise<unknown>): Promise<Socket> {
   const path = join(socketHome(), `${randomBytes(8).toString('hex')}.sock`);
   privateDirectory(dirname(path));

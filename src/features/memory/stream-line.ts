@@ -1,21 +1,24 @@
 /**
- * The framing of a sync stream. Each side first sends lines of JSON, and then frames, each behind its length as a varint. A frame is a
- * message between the two hosts, or the byte 0xff and a signal between the two ends of the stream. On an authenticated stream
- * it ends with a tag.
+ * The framing of the byte stream over which two memories sync. Each side first sends a few lines of JSON, and then frames that
+ * are prefixed with their length as a varint. A frame is either a message between the two hosts, or the byte 0xff followed by a
+ * control signal. On an authenticated stream, each frame ends with an authentication tag.
  */
 import type { Readable, Writable } from 'node:stream';
 
-const LINE_BYTES_MAX = 16_777_216; // the scopes of a memory, with the keys of their authors
+const LINE_BYTES_MAX = 16_777_216; // a line can list all scopes of a memory, with the keys of their authors
 const FIRST_LINE_BYTES_MAX = 65_536;
 const FRAME_BYTES_MAX = 1_048_576;
 const PRESSED_BYTES = 4_194_304; // buffered in the stream before senders slow down
 const SIGNAL = 0xff;
-/** The position is the number on the wire. `settle` asks for `settled`, which means that all received data is stored and visible. */
+/**
+ * The control signals. The index is the number on the wire. `settle` asks the peer to reply `settled` once all received data is
+ * stored and visible.
+ */
 const SIGNALS = ['ready', 'done', 'heartbeat', 'settle', 'settled'] as const;
 
 export type Signal = (typeof SIGNALS)[number];
 
-/** Both directions of a connection: a socket twice, or a child process's stdout and stdin. */
+/** Both directions of a connection: the same socket for both, or a child process's stdout and stdin. */
 export interface ByteStream {
   /** What the peer sends. */
   readonly readable: Readable;
@@ -42,12 +45,15 @@ export class Line {
   /** Bytes of frames, including their lengths. */
   sent = 0;
   received = 0;
-  /** Grows whenever anything arrives, even a part of a frame. */
+  /** A counter that increases whenever anything arrives, even a part of a frame. */
   chunks = 0;
   onMessage: (bytes: Uint8Array) => void = () => {};
   onSignal: (signal: Signal, text: string) => void = () => {};
 
-  /** `lines`: how many lines of JSON precede the frames. After lines, frames wait for `startFrames`. */
+  /**
+   * `lines` is how many lines of JSON precede the frames. If there are any, frames are not delivered until `startFrames` is
+   * called.
+   */
   constructor(stream: ByteStream, lines: number) {
     const { readable, writable } = stream;
     this.#stream = stream;
@@ -73,23 +79,23 @@ export class Line {
     return this.#stream.writable.writableLength > PRESSED_BYTES;
   }
 
-  /** Rejects if the line ends before `promise` settles. */
+  /** Waits for `promise`, but rejects if the connection ends first. */
   during<T>(promise: Promise<T>): Promise<T> {
     return Promise.race([promise, this.ended.then((reason) => Promise.reject(reason))]);
   }
 
-  /** The peer's line of JSON with this index. */
+  /** Resolves with the peer's line of JSON at this index. */
   line(index: number): Promise<unknown> {
     return this.during(this.#lines[index]!.promise);
   }
 
-  /** An authenticated stream has one more line, and a tag on every frame. */
+  /** Switches to authenticated mode, which has one more line of JSON and a tag on every frame. */
   authenticate(tags: FrameTags): void {
     this.#tags = tags;
     this.#lines.push(Promise.withResolvers());
   }
 
-  /** Call it once the handlers are set: the first frames may have come in one chunk with the last line. */
+  /** Starts delivering frames. Set the handlers first, because frames may already have arrived with the last line. */
   startFrames(): void {
     this.#readsFrames = true;
     if (this.#readLines()) this.#readFrames();
@@ -115,14 +121,14 @@ export class Line {
     this.#stream.writable.write(Buffer.concat([Uint8Array.from(length), bytes, tag]));
   }
 
-  /** Stops reading; whatever waits for the peer rejects with `reason`. */
+  /** Stops reading. Everything that waits for the peer rejects with `reason`. */
   abort(reason: Error): void {
     this.#ended.resolve(reason);
     this.#rest = new Uint8Array(0);
     this.#stream.readable.destroy();
   }
 
-  /** Whether all lines have been read. */
+  /** Parses the buffered lines, and returns whether all have been read. */
   #readLines(): boolean {
     for (; this.#linesRead < this.#lines.length; this.#linesRead++) {
       const end = this.#rest.indexOf(10);
@@ -157,7 +163,7 @@ export class Line {
   }
 }
 
-/** The length of a frame and where its bytes start; the start is 0 if the length is incomplete. */
+/** Returns the length of a frame and the offset of its content. The offset is 0 if the length prefix is incomplete. */
 function readLength(bytes: Uint8Array): readonly [number, number] {
   let length = 0;
   for (let i = 0; i < bytes.length; i++) {

@@ -1,7 +1,7 @@
 /**
- * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. Each side sends a greeting and its list of scopes, and from then
- * on the stream is a bus between the two hosts. A peer proves its key, and is then trusted to name its own agent. Every
- * operation carries its author's signature.
+ * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. Each side sends a greeting and its list of scopes, and from
+ * then on the stream acts as a message bus between the two hosts. A peer proves that it holds its key, and is then trusted to
+ * name its own agent. Every operation also carries its author's signature.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
@@ -31,7 +31,10 @@ export type { ByteStream, SyncProgress };
 const PROTOCOL = 'skein-memory/6';
 const HANDSHAKE_MS = 120_000; // ssh may ask for a password first
 const KEY = /^[0-9a-f]{64}$/;
-/** Stands in a greeting for a secret that only trusted peers get. No replica adopts it, because the smaller secret wins. */
+/**
+ * Replaces the replicas' shared secret in a greeting if only trusted peers may get it. Replicas adopt the smaller of two secrets,
+ * so this value is never adopted.
+ */
 const WITHHELD = 'f'.repeat(64);
 
 const aCard = is.rule('a card from skein memory card', (value) => typeof value === 'string' && readCard(value) !== null);
@@ -44,9 +47,9 @@ const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
 interface Greeting extends Met, TraceContext {
   readonly protocol: string;
   readonly secret: string;
-  /** Tells a state directory from its copies. */
+  /** A fingerprint that distinguishes a state directory from its copies. */
   readonly location: string;
-  /** Offers authentication. Earlier releases neither send nor read it. */
+  /** An ephemeral public key, which offers authentication. Earlier releases neither send nor read it. */
   readonly ephemeral?: string;
 }
 
@@ -151,7 +154,7 @@ export async function syncOverStream(
     trace.join(other);
     trace.set(peer);
     transfer = new Transfer(line, other.address, guarded('onProgress of syncOverStream', onProgress));
-    if (other.secret < secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
+    if (other.secret < secret) shareSecret(plan.home, other.secret); // both replicas end up with the smaller secret
     if (served === null) {
       const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
       const { nats: _, ...offline } = plan;
@@ -165,7 +168,7 @@ export async function syncOverStream(
     const both = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
     await transfer.start(endpoint, both.length);
     let results: readonly memorySync.Synced[] = [];
-    // Each side counts what was new to it. The sender's count would include operations that crossed on their way.
+    // Each side counts the operations that were new to it. The sender's count would include those that the receiver already had.
     const received = async (): Promise<readonly number[]> => {
       const after = await memory.peers();
       return agreed.map((scope) => receivedIn(after, other.address, scope) - receivedIn(before, other.address, scope));
@@ -258,7 +261,10 @@ function matches(value: unknown, pattern: RegExp): boolean {
   return typeof value === 'string' && pattern.test(value);
 }
 
-/** It depends on the key and not on the location, so that it stays the same when the peer is moved or restarted. */
+/**
+ * Returns an alias for a peer that has this memory's own address. It depends on the key and not on the location, so it stays the
+ * same when the peer is moved or restarted.
+ */
 function aliasOf({ address, key }: Greeting): string {
   return address.slice(0, -12) + createHash('sha256').update(`${address} ${key}`).digest('hex').slice(0, 12);
 }
@@ -269,14 +275,16 @@ function locationOf(home: string): string {
   try {
     boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8'); // tells clones of a virtual machine apart
   } catch {
-    // Only Linux has it.
+    // Only Linux has a boot id.
   }
   return createHash('sha256')
     .update(JSON.stringify([hostname(), boot, realpathSync(home), dev, ino]))
     .digest('hex');
 }
 
-/** Makes the peer a replica of the scopes. Returns those that a region keeps from it. */
+/**
+ * Adds the peer as a replica of the scopes. Returns a `refused` result for each scope that a region restriction keeps from it.
+ */
 async function admit(
   memory: SyncedMemory,
   other: Met,
@@ -289,7 +297,7 @@ async function admit(
   const refused: memorySync.Synced[] = [];
   for (const scope of scopes) {
     if (known.has(scope) || scope.startsWith('collective/')) continue;
-    // The key is named too, because two peers with the same host name have the same address.
+    // List the peer's key as an author too, because two peers with the same host name have the same address.
     const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
     // oxlint-disable-next-line no-await-in-loop -- each is one commit
     await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
@@ -313,7 +321,7 @@ function receivedIn(states: readonly PeerState[], peer: string, scope: string): 
   return states.find((each) => each.peer === peer && each.scope === scope)?.received ?? 0;
 }
 
-/** Adds the open conflicts, and the cause of a failure. */
+/** Completes the results with the number of open conflicts and the cause of any failure. */
 async function completed(memory: SyncedMemory, results: readonly memorySync.Synced[]): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
   const [troubles, open] = [await memory.troubles(), await memory.conflicts()];

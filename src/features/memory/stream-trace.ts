@@ -1,4 +1,7 @@
-/** The span of one side of a sync over a stream. It has counts only, because the name of a scope can identify an end user. */
+/**
+ * The tracing span for one side of a memory sync over a stream. It records counts but no scope names, because those can identify
+ * an end user.
+ */
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 import { activeTrace, type Attributes, failWith, type Span, startSpan } from '../../platform/tracing/spans.ts';
 
@@ -10,12 +13,15 @@ export class SyncTrace {
     this.#span = role === 'asks' ? startSpan('sync memory', 'producer', activeTrace()) : null;
   }
 
-  /** For the greeting. */
+  /** The trace context to send in the greeting. */
   get context(): TraceContext {
     return this.#span?.context ?? NO_TRACE;
   }
 
-  /** The serving side joins the trace of a peer only after accepting it, so a rejected peer cannot turn sampling off. */
+  /**
+   * Starts the serving side's span in the peer's trace. Call it only after accepting the peer, so that a rejected one cannot turn
+   * sampling off.
+   */
   join({ traceparent, tracestate }: TraceContext): void {
     const parent =
       typeof traceparent === 'string' ? parseTrace(traceparent, typeof tracestate === 'string' ? tracestate : '') : null;

@@ -1,6 +1,6 @@
 /**
- * Drives a sync once both ends are connected. A scope is compared again for as long as new data crosses the stream or either side is
- * still applying it, so the only time limit is on a peer that sends nothing at all.
+ * Drives a memory sync over a stream once both ends are connected. A scope is compared again for as long as new data crosses the
+ * stream or either side is still applying it. The only timeout is for a peer that sends nothing at all.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
@@ -14,11 +14,11 @@ import type { Line, Signal } from './stream-line.ts';
 const HEARTBEAT_MS = 5000;
 const SILENT_HEARTBEATS_MAX = 60; // loading a large memory blocks the peer's event loop
 const IDLE_TRIES_MAX = 4;
-const PASSES_MAX = 3; // a program that keeps writing would never let a pass end empty
+const PASSES_MAX = 3; // bounded, because a program that keeps writing would make every pass find new data
 const AGAIN_MS = 50;
 const PROGRESS_MS = 100;
 
-/** How far a sync is. */
+/** The progress of a sync. */
 export interface SyncProgress {
   /** The address of the other memory. */
   readonly peer: string;
@@ -43,7 +43,10 @@ export class Transfer implements FrameSink {
   readonly #ready: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly #done: PromiseWithResolvers<string> = Promise.withResolvers();
   readonly #heartbeat: NodeJS.Timeout;
-  /** Checksums of the messages so far. A side that rejects data is sent the same bytes again, which is no progress. */
+  /**
+   * Checksums of the messages so far, to detect progress. A side that rejects data is sent the same bytes again, which must not
+   * count.
+   */
   readonly #seen: Set<number> = new Set();
   #endpoint: Endpoint | null = null;
   /** Frames that wait until the peer is ready. */
@@ -91,7 +94,10 @@ export class Transfer implements FrameSink {
     this.#report({ scopes });
   }
 
-  /** Syncs the scopes in order. Received operations can cause new ones, such as erasures of copies, so a last pass finds nothing. */
+  /**
+   * Syncs the scopes in order. Received operations can cause new ones, such as erasures of copies, so it repeats until a pass
+   * transfers nothing.
+   */
   async sync(scopes: readonly string[]): Promise<readonly memorySync.Synced[]> {
     const results = new Map<string, memorySync.Synced>();
     for (let pass = 1, isQuiet = false; pass <= PASSES_MAX && !isQuiet; pass++) {
@@ -121,7 +127,7 @@ export class Transfer implements FrameSink {
     return summary;
   }
 
-  /** Answers the asking side until it has finished or gone. */
+  /** Serves the asking side until it has finished or disconnected. */
   async serve(summary: () => Promise<string>): Promise<void> {
     const { memory } = this.#endpoint!;
     const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#line.ended.then(() => false)]);
@@ -139,7 +145,7 @@ export class Transfer implements FrameSink {
     clearInterval(this.#heartbeat);
   }
 
-  /** Null if the peer is not a member of the scope's federation. */
+  /** Syncs one scope, with retries. Returns null if the peer is not a member of the scope's federation. */
   async #syncScope(scope: string): Promise<memorySync.Synced | null> {
     const began = Date.now();
     for (let idle = 1; ; idle++) {
@@ -147,7 +153,8 @@ export class Transfer implements FrameSink {
       // oxlint-disable-next-line no-await-in-loop -- sequential retries
       const result = await this.#try(scope);
       const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
-      // A host that has just received a federation's membership holds its scope a few turns later.
+      // Retry a federation's scope too, because a host that has just received the membership accepts the scope only a few turns
+      // later.
       const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
       // oxlint-disable-next-line no-await-in-loop
       if (mayChange) await this.#quiesce();
@@ -215,7 +222,10 @@ export class Transfer implements FrameSink {
   }
 }
 
-/** The payload of a memory's event, without the id and time that differ in every repetition. Null for acknowledgements. */
+/**
+ * Returns the payload of a memory event, without the id and time that differ in every repetition. Returns null for other events,
+ * such as acknowledgements.
+ */
 function contentOf(event: Uint8Array): string | null {
   try {
     const { type, data = null } = JSON.parse(Buffer.from(event).toString()) as { type?: unknown; data?: unknown };

@@ -1,4 +1,4 @@
-/** Decides which peers a sync over a stream accepts. */
+/** Decides which peers a memory sync over a stream accepts. */
 import { Socket } from 'node:net';
 import { readCard } from './card.ts';
 import type { ScopeSettings } from './core/index.ts';
@@ -8,13 +8,16 @@ import type { ByteStream } from './stream-line.ts';
 
 const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 
-/** Without `host`, the key is accepted at any address. */
+/** A trusted public key. Without `host`, it is accepted at any address. */
 export interface TrustedPeer {
   readonly key: string;
   readonly host?: string;
 }
 
-/** Undefined: any peer. That is the default only where the operating system, SSH or a certificate has admitted it. */
+/**
+ * Returns the peers to accept, or undefined to accept any. Without a `trust` option, any peer is accepted only if the operating
+ * system, SSH or a certificate has admitted it. Otherwise only known replicas and federation members are.
+ */
 export async function trustedPeers(
   stream: ByteStream,
   options: MemoryOptions,
@@ -31,7 +34,7 @@ export async function trustedPeers(
 
 /** Whether the stream is a connection to another machine that no verified certificate vouches for. */
 async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolean> {
-  // An HTTP request or response names its socket.
+  // An HTTP request or response has its socket in the `socket` property.
   const ends = [readable, writable].flatMap((end) => [(end as { socket?: unknown }).socket, end]);
   const socket = ends.find((end) => end instanceof Socket);
   if (socket === undefined) return false;
@@ -39,7 +42,7 @@ async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolea
     await new Promise((resolve) =>
       socket.once('encrypted' in socket ? 'secureConnect' : 'connect', resolve).once('close', resolve),
     );
-  if (socket.destroyed) return true; // its address is no longer known
+  if (socket.destroyed) return true; // its address is no longer known, so assume that it is remote
   const isVerified = 'authorized' in socket && socket.authorized === true;
   return socket.remoteAddress !== undefined && !LOOPBACK.test(socket.remoteAddress) && !isVerified;
 }

@@ -1,4 +1,4 @@
-/** The memories of a state directory, and how an operator's tool reaches one, whether or not a program has it open. */
+/** Lets an operator's tool list the memories of a state directory and use one, whether or not a program has it open. */
 import { reachMemory } from './connection.ts';
 import { hasMemory } from './location.ts';
 import type { MemoryOptions } from './options.ts';
@@ -7,11 +7,11 @@ import { hostNames, listMemories, type StoredMemory } from './stored.ts';
 
 export interface MemoryTarget {
   readonly options: MemoryOptions;
-  /** Null if it has no readable store yet. */
+  /** Null if the memory has no readable store yet. */
   readonly stored: StoredMemory | null;
 }
 
-/** The memory without a name comes first. */
+/** Lists the memories, with the default (unnamed) one first. */
 export function memoryTargets(home: string): readonly MemoryTarget[] {
   const all = listMemories(home);
   return [...(hasMemory(home) ? [null] : []), ...hostNames(home)].map((host) => {
@@ -20,9 +20,10 @@ export function memoryTargets(home: string): readonly MemoryTarget[] {
   });
 }
 
-/** Calls `use` with the memory in whichever process has it open, or else opens it for that time. */
+/** Calls `use` with the memory, in whichever process has it open. If none has, opens it for the duration of the call. */
 export async function withMemory<T>({ options, stored }: MemoryTarget, use: (memory: MemoryAccess) => Promise<T>): Promise<T> {
-  // Opening a plain memory with a passphrase encrypts it, and its own program may not have that passphrase.
+  // Ignore the environment's passphrase for an unencrypted named memory. Opening with it would encrypt the memory and lock out
+  // its own program.
   const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
   const opened = await reachMemory({ ...options, ...plain });
   try {
@@ -32,7 +33,7 @@ export async function withMemory<T>({ options, stored }: MemoryTarget, use: (mem
   }
 }
 
-/** The scopes that a search covers unless it names one. */
+/** The scopes that a search covers by default: the first 64, without federations' control scopes. */
 export function searchedScopes(all: readonly string[]): string[] {
   return all.filter((each) => !each.startsWith('control/')).slice(0, 64);
 }

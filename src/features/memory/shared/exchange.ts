@@ -1,4 +1,8 @@
-/** Makes a replica and a shared store equal: reads the rows that changed, then writes what the store lacks. */
+/**
+ * Syncs a memory replica with one shared store, such as Redis or PostgreSQL: reads the rows that changed, then writes what the
+ * store lacks. A claim is the idempotency key of a new memory. The store accepts each key once, so that replicas do not store the
+ * same request twice.
+ */
 import type { RowsHead } from '../../../core/contracts/memory-rows.ts';
 import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
 import type { RelayTurn } from '../core/relay.ts';
@@ -19,7 +23,7 @@ export interface SharedStore {
 
 export interface Replica {
   readonly turns: Turns;
-  /** Resolves when the operations that were taken are visible and durable. */
+  /** Resolves when the received operations are visible and durable. */
   settled(): Promise<void>;
   /** Erases a memory that another replica has stored under the same idempotency key. */
   discard(id: string): Promise<void>;
@@ -31,7 +35,7 @@ export class Exchange {
   #index: RelayIndex;
   /** How far the store has been read. */
   #head = EMPTY;
-  /** The replica may have something that the store lacks. */
+  /** Whether the replica may have something that the store lacks. */
   #isChanged = true;
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;
@@ -51,7 +55,7 @@ export class Exchange {
     return (this.#next ??= this.#running.then(again, again));
   }
 
-  /** Like `sync`, but asks the store nothing if it lacks nothing. */
+  /** Like `sync`, but does not contact the store if the replica has nothing new. */
   async flush(): Promise<void> {
     if (this.#isChanged || this.#running !== null) await this.sync();
   }
@@ -62,7 +66,7 @@ export class Exchange {
       do await this.#pull();
       while (this.#isChanged && !(await this.#push()));
     } catch (error) {
-      this.#forget(); // the server may come back with older data
+      this.#forget(); // reread everything next time, because the server may come back with older data
       if (error instanceof BadRow)
         throw new MemoryRefused('invalid', `cannot read the memory in ${this.store.rows.name}: ${error.message}`);
       throw error;
@@ -93,7 +97,7 @@ export class Exchange {
     if (hasTaken) await this.#replica.settled();
   }
 
-  /** False if there is more to write, or another replica was faster. */
+  /** Writes what the store lacks. Returns false if there is more to write, or another replica wrote first. */
   async #push(): Promise<boolean> {
     const { rows: store, cipher } = this.store;
     const { outgoing, claims } = await this.#replica.turns.once((turn) => this.#collect(turn));
@@ -125,6 +129,7 @@ export class Exchange {
     return { outgoing: this.#index.outgoing(turn), claims: [...turn.claims] };
   }
 
+  /** Erases the memory `id` if another one won its key, in the store or among this replica's claims (`local`). */
   async #settleClaim(id: string, key: string, local: string): Promise<void> {
     const stored = await this.store.rows.claimed(key);
     if (stored === null && local === id) return;

@@ -1,4 +1,7 @@
-/** Connects an open memory to its shared stores: syncs in the background, and makes requests wait for the stores where they must. */
+/**
+ * Connects an open memory to its shared stores, such as Redis or a cluster's database. It syncs in the background, and makes
+ * requests wait for the stores where consistency requires it.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
@@ -8,12 +11,15 @@ import { Exchange, type SharedStore } from './exchange.ts';
 import { Turns } from './turns.ts';
 
 const POLL_MS = 1000;
-const CHANGED_MS = 50; // what is written together goes together
+const CHANGED_MS = 50; // the delay after a change, so that a burst of writes is synced together
 const READS: ReadonlySet<string> = new Set([memory.RecallIntent.type, memory.ContextIntent.type]);
 
 export interface Sharing {
   readonly stores: readonly SharedStore[];
-  /** Every read and write waits for the stores, and idempotency keys hold among all replicas. Otherwise only erasures wait. */
+  /**
+   * If true, every read and write waits for the stores, and idempotency keys apply across all replicas. Otherwise only erasures
+   * wait.
+   */
   readonly isAuthoritative: boolean;
   /** Called when a background sync fails for a new reason, and with null when one succeeds again. */
   readonly onProblem: (problem: string | null) => void;
@@ -43,14 +49,14 @@ export class StoreLink {
     this.#exchanges = sharing.stores.map((store) => new Exchange(store, { turns: this.turns, settled, discard }));
   }
 
-  /** Resolves once the replica is filled. */
+  /** Runs the first sync, and then starts polling. */
   async start(): Promise<void> {
     await this.sync();
     this.#isRunning = true;
     this.#schedule(POLL_MS);
   }
 
-  /** Operations were committed. */
+  /** Schedules a sync, because operations were committed. */
   changed(): void {
     for (const exchange of this.#exchanges) exchange.changed();
     if (!this.#isSoon && this.#problem === null) this.#schedule(CHANGED_MS);
@@ -64,7 +70,7 @@ export class StoreLink {
     return allOf(this.#exchanges.map((exchange) => exchange.flush()));
   }
 
-  /** The host as the memory's client uses it. */
+  /** Wraps the host for the memory's client, so that requests and `close` sync with the stores where needed. */
   wrap(host: OpenHost): MemoryHost {
     return {
       address: host.address,
@@ -76,7 +82,7 @@ export class StoreLink {
         const wasRunning = this.#isRunning;
         this.#isRunning = false;
         clearTimeout(this.#timer);
-        // The replica keeps what the stores lack, and sends it when it is next open.
+        // If this flush fails, the replica keeps its changes and sends them when it is next opened.
         if (wasRunning) await this.flush().catch((error: unknown) => this.#report(messageOf(error)));
         this.#sharing.close?.();
         await host.close();
@@ -93,7 +99,8 @@ export class StoreLink {
     const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
     const claimed = async (): Promise<string | null> =>
       isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null;
-    if (contract.type !== memory.LearnIntent.type) await this.sync(); // it may be about what another replica has just learned
+    // The request may refer to a memory that another replica has just stored.
+    if (contract.type !== memory.LearnIntent.type) await this.sync();
     const first = await claimed();
     if (first !== null) return { ok: true, id: first, token: first };
     const answer = (await host.say(contract, data, spoken)) as unknown as memory.MemoryAnswer;
@@ -124,7 +131,7 @@ export class StoreLink {
   }
 }
 
-/** Rejects only once all have ended. */
+/** Like `Promise.all`, but rejects only after all promises have settled. */
 async function allOf(promises: readonly Promise<void>[]): Promise<void> {
   await Promise.allSettled(promises);
   await Promise.all(promises);

@@ -1,4 +1,7 @@
-/** The shared stores behind the option `redis`: one for the realm's scope `universal`, and one for the agent's own. */
+/**
+ * Builds the shared stores for the memory option `redis`: one for the realm's `universal` scope, and one for the agent's own
+ * scope.
+ */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import { RedisRows, RedisServer } from '../../../runtime/redis/index.ts';

@@ -1,13 +1,16 @@
-/** What a server offers in order to be a memory's shared store. */
+/**
+ * The interface that a server implements to be a memory's shared store. The store has versioned rows of opaque bytes, a head (its
+ * id and latest version), and claims, which map idempotency keys to memory ids.
+ */
 import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
 
 export interface SharedRows {
-  /** For messages; without credentials. */
+  /** The store's name for error messages, without credentials. */
   readonly name: string;
-  /** The first `limit` rows with a version above `after`, in order, and the head at the same moment. */
+  /** Returns the first `limit` rows with a version above `after`, in version order, and the head from the same snapshot. */
   read(after: number, limit: number): Promise<RowsPage>;
-  /** Atomic. False, with nothing written, if one of the conditions does not hold. */
+  /** Writes atomically. Returns false, and writes nothing, if one of the write's conditions fails. */
   write(write: RowsWrite): Promise<boolean>;
-  /** The value of a claim, or null. */
+  /** Returns the memory id stored under an idempotency key, or null. */
   claimed(key: string): Promise<string | null>;
 }

@@ -1,10 +1,13 @@
-/** Runs work on a memory's scopes in turns of its actor. */
+/**
+ * Lets the shared-store sync run functions inside turns of the memory actor, where it is safe to access the scopes. It registers
+ * a function as a job, and sends the actor a message with the job's number.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { RelayIntent, type RelayJobs, type RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 
-const TURN_COST = 1000; // operations that are folded in one turn, or what costs as much
+const TURN_COST = 1000; // the work per turn, in units of one applied operation
 
 export class Turns implements RelayJobs {
   readonly deduplicates: boolean;
@@ -20,11 +23,11 @@ export class Turns implements RelayJobs {
     this.#jobs.get(job)?.(turn);
   }
 
-  /** What `work` throws rejects the promise and does not stop the host. */
+  /** Runs `work` in one turn. An exception rejects the promise and does not stop the host. */
   async once<T>(work: (turn: RelayTurn) => T): Promise<T> {
     const [host, job] = [await this.#host, (this.#count += 1)];
     const result = Promise.withResolvers<T>();
-    result.promise.catch(() => {}); // it is awaited once the turn is committed
+    result.promise.catch(() => {}); // avoid an unhandled rejection; it is awaited once the turn is committed
     this.#jobs.set(job, (turn) => {
       try {
         result.resolve(work(turn));

@@ -1,10 +1,13 @@
 /**
- * How a memory's records are written to its store, below the host and above encryption. The actor and its readers see whole records.
+ * The stored encoding of a memory's records. It is applied below the host and above encryption, so the actor and its readers see
+ * only decoded records.
  *
- *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}   a memory leaves out the fields that have their default value
- *   seen (host)       [until, id, scope]                            the usual answer to a write; others stay as they are
+ *   table             encoding                                         notes
+ *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}     memory entries (`engram`) omit fields with default values
+ *   seen              [until, id, scope]                               the host's cached reply to a write; other replies are unchanged
  *
- * These records are used without their signed logs, so they carry a checksum. Records of version 1 have neither form.
+ * Entries and summaries have a checksum because they are read without verifying the signed logs that they derive from. Records of
+ * version 1 have neither encoding.
  */
 import { crc32 } from 'node:zlib';
 import { host, memory } from '../../../core/contracts/index.ts';
@@ -17,10 +20,14 @@ import { RECORD_VERSION, SUMMARY_TABLE } from '../core/cold-summary.ts';
 type Fields = Record<string, Json | undefined>;
 
 const SUM = /^\{"sum":(\d+),/;
+/** Matches the idempotency record of a successful write, and captures its id, scope and expiry. */
 const WRITTEN =
   /^\{"result":"\{\\"id\\":\\"([\w.]+)\\",\\"ok\\":true,\\"scope\\":\\"([^"\\]+)\\",\\"token\\":\\"\1\\"\}","until":(\d+)\}$/;
 
-/** Part of the stored format: never change a value. The order is that of canonical JSON; `undefined` has no default. */
+/**
+ * The default fields of a memory entry, in canonical JSON order. `undefined` means that there is no default. These values are
+ * part of the stored format, so never change one.
+ */
 function defaultsOf(id: string, at: Json | undefined): Fields {
   return {
     archived: false,
@@ -66,14 +73,14 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
   return { ...write, value: `{"sum":${crc32(key + rest)},${rest}` };
 }
 
-/** The records as they were put, without those that fail their checksum. */
+/** Decodes stored records, and leaves out those that fail their checksum. */
 export function decodeRecords(records: readonly StoredWrite[], onDamaged?: (record: StoredWrite) => void): StoredWrite[] {
   return records.flatMap((record) => {
     if (isKeyRecord(record) && record.value.startsWith('[')) {
       const [until, id, scope] = JSON.parse(record.value) as [number, string, string];
       return { ...record, value: JSON.stringify({ result: JSON.stringify({ id, ok: true, scope, token: id }), until }) };
     }
-    if (!isSummed(record) || record.version > RECORD_VERSION) return record; // the host refuses a newer one
+    if (!isSummed(record) || record.version > RECORD_VERSION) return record; // the host rejects a newer version itself
     const value = decodeValue(record);
     if (value !== null) return { ...record, value: JSON.stringify(value) };
     onDamaged?.(record);

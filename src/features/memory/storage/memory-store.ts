@@ -19,7 +19,7 @@ import { decodeRecords, decodeValue, encodeRecord } from './encoding.ts';
 
 export class MemoryStore implements Store {
   readonly records: MemoryRecords;
-  /** Hears of a record that fails its checksum or cannot be decrypted. It is read as missing. */
+  /** Called for a record that fails its checksum or cannot be decrypted. Such a record is treated as missing. */
   onDamaged: (record: StoredWrite) => void = () => {};
   readonly #keys: SegmentKeys | null;
   readonly #reader: StoreReader;
@@ -35,7 +35,7 @@ export class MemoryStore implements Store {
     );
   }
 
-  /** Sets the store that holds the records. Call it before `open`. */
+  /** Sets the underlying store. Call it before `open`. */
   over(file: Store): this {
     this.#store = this.#keys === null ? file : new SealedStore(file, this.#keys, segmentOf);
     return this;

@@ -1,4 +1,7 @@
-/** Reports a damaged record once, and has a damaged memory derived again from its signed log. */
+/**
+ * Handles damaged records of a memory's store: warns once for each, and asks the actor to derive a damaged memory entry again
+ * from its signed log.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';

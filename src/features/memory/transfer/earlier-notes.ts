@@ -1,10 +1,11 @@
 /**
- * Finds the outdated paragraphs among those that earlier releases imported. They have the name of their file but not its path, so
- * the paragraphs that were imported together count as an earlier version of a note only if it still has at least half of them.
+ * When Markdown notes are imported again, finds the outdated paragraphs among those that earlier releases of Skein imported.
+ * Those recorded their file's name but not its path. A set of paragraphs that were imported together therefore counts as an
+ * earlier version of a note only if the note still has at least half of them.
  */
 import type { ImportedNote } from './store.ts';
 
-const PAUSE_MS_MAX = 10_000; // between two paragraphs of one import
+const PAUSE_MS_MAX = 10_000; // the longest gap between two paragraphs of one import
 
 interface Paragraph {
   readonly id: string;
@@ -14,7 +15,10 @@ interface Paragraph {
   readonly line: number;
 }
 
-/** `current`: by id, the origin of each paragraph in this import. `doubtful` has the names of notes that may be other files. */
+/**
+ * `current` maps the id of each paragraph in this import to its origin (`file:line`). Returns the ids of the outdated paragraphs
+ * and, in `doubtful`, the file names whose old paragraphs may be from another file.
+ */
 export function compareEarlierNotes(
   notes: readonly ImportedNote[],
   current: ReadonlyMap<string, string>,
@@ -40,7 +44,10 @@ function fileNameOf(origin: string | null | undefined): string {
   return /^(.+):\d+$/s.exec(origin ?? '')?.[1] ?? '';
 }
 
-/** A file was stored from top to bottom, so another begins where the line does not grow. */
+/**
+ * Splits paragraphs by imported file. A file was stored from top to bottom, so a new one begins where the line number does not
+ * increase, or after a pause.
+ */
 function splitIntoFiles(paragraphs: readonly Paragraph[]): Paragraph[][] {
   const files: Paragraph[][] = [];
   for (const one of paragraphs.toSorted((a, b) => a.changed - b.changed || a.sequence - b.sequence || a.line - b.line)) {
