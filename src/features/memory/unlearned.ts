@@ -1,10 +1,13 @@
-/** The requests of a fleet's `ctx.learn` that wait beside its memory. An erasure does not change them, so it has to list them. */
+/**
+ * Reads the files of memories that are not stored yet: a fleet's pending `ctx.learn` requests, and the proposals of coding
+ * agents. An erasure does not change pending requests, so it has to report them.
+ */
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { proposalsDirectory } from './location.ts';
 
 export interface Unlearned {
-  /** Where it is, for people. */
+  /** A human-readable location, such as a file path. */
   readonly place: string;
   readonly text: string;
 }
@@ -27,7 +30,7 @@ export async function readUnlearned(directory: string): Promise<Unlearned[]> {
   return found;
 }
 
-/** Deletes what coding agents have proposed with an erased text, which would otherwise come back when their change lands. */
+/** Deletes coding agents' proposals that contain erased text, which would otherwise be learned again when their change lands. */
 export async function removeProposals(home: string, repeats: (text: string) => boolean): Promise<void> {
   for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name)))
     for (const { place, text } of await readUnlearned(join(proposalsDirectory(home), run)))
@@ -38,7 +41,7 @@ function textIn(json: string): string {
   try {
     return (JSON.parse(json) as { readonly text?: string }).text ?? '';
   } catch {
-    return json; // a crash has cut it short
+    return json; // a crash truncated the file, so search its raw content
   }
 }
 

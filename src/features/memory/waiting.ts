@@ -1,4 +1,4 @@
-/** Waits for a memory that another process has open. */
+/** Waits to open a memory that another process, its holder, has open. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../core/ports/index.ts';
@@ -6,8 +6,8 @@ import { EmptyStoreError, lookAtStore } from '../../runtime/embedded/store/readi
 import type { MemoryOptions } from './options.ts';
 import { findHolder, storeOf } from './remote.ts';
 
-const HOLDER_MS = 10_000; // for one process, which may be about to close
-const TOTAL_MS = 120_000; // for a command such as a sync, or a queue of commands
+const HOLDER_MS = 10_000; // how long to wait for one long-running holder, which may be about to close
+const TOTAL_MS = 120_000; // the overall limit, which allows for a long command such as a sync, or a queue of commands
 const RETRY_MS = 50;
 
 /** Retries `open` while the memory is in use, and asks a command that has it open to hand it over. */
@@ -19,7 +19,7 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
       return await open();
     } catch (cause) {
       if (cause instanceof EmptyStoreError && (await wait.pause(false))) continue;
-      if (!isBusy(cause) || options.onWanted !== undefined) throw cause; // a connection uses the holder instead of waiting
+      if (!isBusy(cause) || options.onWanted !== undefined) throw cause; // a connection calls the holder instead of waiting
       const holder = await findHolder(options, true).catch(() => null);
       if (await wait.pause(holder?.brief === true)) continue;
       if (holder === null || holder.brief) throw cause;
@@ -30,7 +30,7 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
   /* oxlint-enable no-await-in-loop */
 }
 
-/** The time limit of one wait. It is extended while the memory changes hands or its holder is about to finish. */
+/** The deadline of one wait. It is extended, up to `TOTAL_MS`, while the holder changes or is only running a short command. */
 export class Wait {
   readonly #options: MemoryOptions;
   readonly #start = performance.now();
@@ -41,7 +41,7 @@ export class Wait {
     this.#options = options;
   }
 
-  /** Sleeps until the next attempt. False if the time is up. */
+  /** Sleeps until the next attempt. Returns false if the time is up. */
   async pause(isHolderBrief: boolean): Promise<boolean> {
     const [now, pid] = [performance.now(), holderPid(this.#options)];
     if (isHolderBrief || pid !== this.#pid) this.#progress = now;
@@ -52,14 +52,14 @@ export class Wait {
   }
 }
 
-/** The live process that has the store open, or null. */
+/** Returns the id of the live process that has the store open, or null. */
 export function holderPid(options: MemoryOptions): number | null {
   const store = storeOf(options);
   try {
     const opened = existsSync(store) ? lookAtStore(store)?.opened : null;
     return opened?.alive === true ? opened.pid : null;
   } catch (error) {
-    if (error instanceof StoreError) return null; // opening it reports the cause
+    if (error instanceof StoreError) return null; // opening the store reports the cause
     throw error;
   }
 }

@@ -1,4 +1,7 @@
-/** The entry that `import` reads and `export` writes: its fields, their validation, and the conversion from a stored memory. */
+/**
+ * The entry format that `Memory.import` reads and `Memory.export` writes: its fields, their validation, and the conversion from a
+ * stored memory.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
 
@@ -22,7 +25,7 @@ export interface MemoryEntry {
   readonly object?: string;
   /** Labels that `recall` can filter by. */
   readonly tags?: readonly string[];
-  /** The original author. It is kept as a note: the importer signs the memory. */
+  /** The original author. It is kept only as metadata, because the importer signs the memory. */
   readonly author?: string;
   /** How it is known. Default: `observed`. */
   readonly status?: memory.EpistemicStatus;
@@ -38,7 +41,7 @@ export interface MemoryEntry {
   readonly validTo?: string | number;
   /** Related memories. */
   readonly links?: readonly memory.Link[];
-  /** The memories that it follows from. */
+  /** The ids of the memories that it was derived from. */
   readonly sources?: readonly string[];
   /** Where it was copied from. */
   readonly origin?: string;
@@ -54,7 +57,10 @@ export interface MemoryEntry {
   readonly document?: string;
   /** The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own. */
   readonly otherVersions?: readonly string[];
-  /** Set if the exporting memory had imported it, so that its first source is recognized too. */
+  /**
+   * The key under which the exporting memory had itself imported the entry, so that a duplicate from the first source is
+   * recognized too.
+   */
   readonly importKey?: string;
 }
 
@@ -122,7 +128,10 @@ const FIELDS: OptionRules<MemoryEntry> = {
 };
 const anEntry = is.shape<MemoryEntry>(FIELDS);
 
-/** The entries to store for `value`, or what is wrong with it. `warn` is told about anything that is not stored as given. */
+/**
+ * Validates `value` and returns the entries to store, or an error message. `warn` is called for anything that is not stored as
+ * given.
+ */
 export function checkEntry(value: unknown, warn: (message: string) => void): readonly CheckedEntry[] | string {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return `an entry must be an object such as {"text": "..."}, got ${describeValue(value)}`;
@@ -163,19 +172,25 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
 
 type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo'>>;
 
-/** The same for memories that say the same thing. */
+/** Returns a hash that is equal for memories with the same content. */
 export function contentKey({ type = 'semantic', text: said, subject, relation, object, validFrom, validTo }: Content): string {
   return sha256Hex(JSON.stringify([type, said, subject, relation, object, validFrom, validTo])).slice(0, 32);
 }
 
-/** In a log of a conversation, the same words at another time or by another author are another entry. */
+/**
+ * Returns the deduplication key of an entry without an id. It includes the time and author, because a conversation log can repeat
+ * the same words.
+ */
 function keyOf(content: Omit<memory.ImportRequest, 'key'>): string {
   const { at, author } = content;
   const key = contentKey(content);
   return at === undefined && author === undefined ? key : sha256Hex(JSON.stringify([key, at, author])).slice(0, 32);
 }
 
-/** Leaves out the fields that have their default value. `place`: the scope as the exporter calls it. */
+/**
+ * Converts a stored memory to an export entry, without the fields that have default values. `place` is the scope's name in the
+ * export.
+ */
 export function entryOf(
   record: memory.EngramRecord,
   place: Pick<MemoryEntry, 'scope' | 'instance'>,
@@ -215,12 +230,13 @@ export function entryOf(
   return Object.fromEntries(Object.entries(fields).filter(([, each]) => isSet(each))) as unknown as MemoryEntry;
 }
 
-/** Milliseconds since 1970, or null. A time without an offset is UTC. */
+/** Parses a time to milliseconds since 1970, or returns null if it is invalid. A time without an offset is UTC. */
 export function timeOf(value: unknown): number | null {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0 ? value : null;
   const [, day, clock = '00:00', zone = 'Z'] = typeof value === 'string' ? (ISO_TIME.exec(value.trim()) ?? []) : [];
   const midnight = Date.parse(day ?? '');
-  if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(day!)) return null; // 30 February
+  // Rejects dates such as 30 February.
+  if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(day!)) return null;
   const time = Date.parse(`${day}T${clock}${zone.length === 3 ? `${zone}:00` : zone.toUpperCase()}`);
   return time >= 0 ? time : null;
 }

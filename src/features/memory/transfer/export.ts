@@ -29,7 +29,9 @@ export interface ExportResult {
 
 const SELECTION = { scopes: is.listOf(is.text), tags: is.listOf(is.text) };
 
-/** `target`: a path, or a function that takes the text piece by piece. A file appears only once it is complete. */
+/**
+ * Exports to `target`, which is a path or a function that takes the text piece by piece. A file appears only once it is complete.
+ */
 export async function exportMemories(
   access: TransferAccess,
   agent: string,

@@ -1,11 +1,11 @@
-/** The file formats of import and export, and the list item in which a Markdown export keeps a whole entry. */
+/** The file formats for importing and exporting memories, and the Markdown list item that stores a complete entry. */
 import { extname } from 'node:path';
 import type { MemoryEntry } from './entries.ts';
 
 /** JSON Lines with one entry on each line, or Markdown notes. */
 export type TransferFormat = 'jsonl' | 'markdown';
 
-/** A value that was read, or the reason that none could be. `line` starts at 1, and is 0 for a whole file. */
+/** A value read from a file, or a problem or warning about it. `line` starts at 1, and is 0 for the file as a whole. */
 export type Read = { readonly line: number } & (
   | { readonly value: unknown }
   | { readonly problem: string }
@@ -20,7 +20,7 @@ export function formatOfName(path: string): TransferFormat | null {
   return ['.md', '.markdown', '.mdc', '.mdx'].includes(extension) ? 'markdown' : null;
 }
 
-/** The text as a list item, and the other fields in a comment below it. */
+/** Formats an entry as a Markdown list item, with the fields other than the text in an HTML comment below it. */
 export function exportedItem({ text, ...fields }: MemoryEntry): string {
   const comment = JSON.stringify(fields).replaceAll('>', '\\u003e');
   return `- ${text.replaceAll(/\r\n?|\n/g, '\n  ')}\n  <!-- skein ${comment} -->`;

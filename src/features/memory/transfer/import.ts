@@ -1,4 +1,7 @@
-/** Imports files, folders, streams and entries: checks them, stores them in batches, and then connects their references. */
+/**
+ * Imports memories from files, folders, streams and entries: validates them, stores them in batches, and then adds the references
+ * between them. When a note is imported again, the paragraphs that it no longer has are "ended": their validity period is closed.
+ */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
@@ -19,13 +22,13 @@ export type ImportSource = string | readonly string[] | Readable | Iterable<Memo
 export interface ImportOptions {
   /** Default: by the file's extension, or else by its first character. In a folder, `markdown`. */
   readonly format?: TransferFormat;
-  /** Stores every entry in this scope, whichever it names. */
+  /** Stores every entry in this scope, even one that names another. */
   readonly scope?: string;
   /** The scope of the entries that name none. Default: `agent`. */
   readonly defaultScope?: string;
   /** Added to every new memory. */
   readonly tags?: readonly string[];
-  /** Keeps the paragraphs that an earlier import found in the same notes, although they are gone now. Default: false. */
+  /** Keeps the paragraphs of an earlier import that the same notes no longer have. Default: false. */
   readonly append?: boolean;
 }
 
@@ -35,9 +38,9 @@ export interface ImportResult {
   readonly imported: number;
   /** The number of entries that the memory already had. */
   readonly skipped: number;
-  /** The number of paragraphs that ended because their note was edited or deleted. Absent if none did. */
+  /** The number of earlier paragraphs whose validity ended because their note was edited or deleted. Absent if there are none. */
   readonly replaced?: number;
-  /** What was not stored as given, each kind with the place of its first occurrence. */
+  /** Describes what was not stored as given. Each kind of warning appears once, with the location of its first occurrence. */
   readonly warnings: readonly string[];
 }
 
@@ -81,7 +84,8 @@ export async function importMemories(
   };
   checkOptions<ImportOptions>('import', options, rules);
   const paths = pathsOf(source);
-  if (source instanceof Readable) source.on('error', () => {}); // it may fail before it is read, and reading reports that
+  // Prevent an unhandled error before reading starts; reading reports it.
+  if (source instanceof Readable) source.on('error', () => {});
   const { isRereadable } = await import('./sources.ts');
   if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) await checkAll(read(source, options.format));
   const run = new Import(access, agent, options);
@@ -99,7 +103,7 @@ function pathsOf(source: ImportSource): readonly string[] | null {
   return Array.isArray(source) && source.every((each) => typeof each === 'string') ? source : null;
 }
 
-/** `where` is the place as an error names it, and `root` the path that was given. */
+/** A value with its location. `where` is the location as errors show it, and `root` is the path that the caller gave. */
 type Found = Located & { readonly where: string; readonly root?: string | null };
 
 async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<Found, void> {
@@ -142,11 +146,11 @@ class Import {
   readonly #id = randomUUID();
   #batch: Placed[] = [];
   #chars = 0;
-  /** The ids here, by the ids in the source. */
+  /** Maps the ids in the source to the ids of the stored memories. */
   readonly #ids = new Map<string, string>();
-  /** By file. */
+  /** Cached source hashes, by path. */
   readonly #sources = new Map<string, string>();
-  /** The memories that the source still has, with the origin of those that are paragraphs. */
+  /** The ids of the memories in this import. A note's paragraph maps to its origin, and any other entry to an empty string. */
   readonly #current = new Map<string, string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
@@ -177,7 +181,7 @@ class Import {
     if (this.#batch.length >= BATCH_ENTRIES || this.#chars >= BATCH_CHARS) await this.#flush();
   }
 
-  /** `roots`: the paths whose notes replace what they said before. */
+  /** Completes the import. `roots` are the paths whose notes replace their earlier import. */
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
     const replaced = roots.length === 0 ? 0 : await this.#endRemoved(roots);
@@ -277,7 +281,7 @@ class Import {
   }
 }
 
-/** The id in the origin of a copy, or an empty string. */
+/** Extracts the original's id from the origin of a copy, or returns an empty string. */
 function originalOf(origin: string): string {
   return /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/.exec(origin)?.[1] ?? '';
 }

@@ -1,7 +1,7 @@
 /** Decodes a stream of UTF-8 or UTF-16 into lines, with any line ending. */
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 
-/** The bytes are not text. */
+/** The input is not valid text. `line` is where the problem occurs. */
 export class UnreadableText extends Error {
   readonly line: number;
 
@@ -22,7 +22,8 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array | string>): Asyn
     try {
       text = rest + decoder.decode(bytes, { stream });
     } catch {
-      // The chunk may begin inside a character, which is not the fault.
+      // Locate the invalid bytes. The chunk may begin inside a character, which is not an error, so skip leading replacement
+      // characters.
       const lenient = new TextDecoder(decoder.encoding).decode(bytes).replace(/^\uFFFD+/, '');
       throw notText(rest + lenient.split('\uFFFD', 1)[0]);
     }

@@ -1,6 +1,7 @@
 /**
- * Splits a Markdown note into entries: one for each paragraph and each top-level bullet, with the headings above it as a prefix.
- * Numbered steps stay together, and a code block, table or quotation stays with the paragraph that introduces it.
+ * Splits a Markdown note into memory entries for import: one for each paragraph and each top-level bullet, prefixed with the
+ * headings above it. Numbered steps stay together, and a code block, table or quotation stays with the paragraph that introduces
+ * it.
  */
 import { basename, extname } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
@@ -34,11 +35,14 @@ interface FrontMatter {
   readonly warnings: readonly string[];
 }
 
-/** `name`: the file's path, relative to the imported folder; null for a stream. Blanks some of `lines`. */
+/**
+ * Yields a note's entries, and modifies `lines` while doing so. `name` is the file's path relative to the imported folder, or
+ * null for a stream.
+ */
 export function* readNote(lines: string[], name: string | null): Generator<Read, void> {
   yield* takeExportedItems(lines);
-  // Text that is copied from a web page has no-break spaces after its markers, which Markdown does not take for spaces.
-  // Text from a terminal has colour codes, which would become part of the next word.
+  // Clean up pasted text. Web pages leave no-break spaces after list markers, which Markdown does not accept. Terminals leave
+  // colour codes, which would become part of the next word.
   for (const [i, line] of lines.entries())
     lines[i] = stripVTControlCharacters(line).replace(MARKERS, (markers) => markers.replaceAll('\u00A0', ' '));
   const front = takeFrontMatter(lines);
@@ -47,7 +51,7 @@ export function* readNote(lines: string[], name: string | null): Generator<Read,
   const stem = name === null ? '' : basename(name, extname(name));
   const hasTitle = childrenOf(root).some(({ type, level }) => type === 'heading' && level === 1);
   const title = front.title ?? (hasTitle ? '' : stem);
-  const at = front.at ?? timeOf(stem); // a daily note
+  const at = front.at ?? timeOf(stem); // a daily note has its date as the file name
   const blocks = [...(front.rest === '' ? [] : [{ line: 1, headings: [], text: front.rest }]), ...blocksOf(root, lines)];
   const isTagLine = ({ text }: Block): boolean => text.replaceAll(HASHTAG, '').trim() === '';
   const noteTags = [...front.tags, ...blocks.filter(isTagLine).flatMap(({ text }) => hashtagsOf(text))];
@@ -74,7 +78,7 @@ function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
       .replace(/^\n+/, '')
       .trimEnd();
   let outline: { readonly level: number; readonly text: string; readonly line: number; readonly firstBlock: number }[] = [];
-  /** The last block, if it is a paragraph that what follows may belong to. */
+  /** The last block, if it is a paragraph to which the next block may be attached. */
   let paragraph: Block | null = null;
   const add = (line: number, text: string): Block | null => {
     if (text.trim() === '') return null;
@@ -87,7 +91,7 @@ function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
   };
   const closeSections = (level: number): void => {
     const last = outline.at(-1);
-    // A heading with nothing under it is a statement of its own.
+    // A heading with nothing under it becomes an entry of its own.
     if (last !== undefined && last.level >= level && last.firstBlock === blocks.length && !GENERIC_TITLE.test(last.text)) {
       outline.pop();
       add(last.line, last.text);
@@ -97,7 +101,7 @@ function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
   let end = 0;
   for (const node of childrenOf(root)) {
     const [[from], [to]] = node.sourcepos;
-    attach(end + 1, source(end + 1, from - 1)); // link definitions are not in the tree
+    attach(end + 1, source(end + 1, from - 1)); // keep link definitions, which the syntax tree omits
     end = to;
     const text = source(from, to);
     if (node.type === 'heading' && text.length <= PREFIX_CHARS_MAX) {
@@ -170,7 +174,7 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   const start = lines.findIndex((line) => line.trim() !== '');
   const end = lines[start]?.trim() === '---' ? lines.findIndex((line, i) => i > start && /^(---|\.\.\.)\s*$/.test(line)) : -1;
   const yaml = lines.slice(start + 1, Math.max(0, end)).join('\n');
-  // Otherwise the dashes are horizontal rules.
+  // Without a closing line and a leading YAML key, the dashes are horizontal rules.
   if (end === -1 || !/^(\s*#.*\n)*\s*["']?[\p{L}_][\p{L}\p{N}_ -]{0,40}["']?\s*:/u.test(yaml)) return none;
   lines.fill('', start, end + 1);
   const properties = propertiesOf(yaml);
@@ -192,13 +196,16 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   return { ...front, rest: rest.join('\n'), warnings: [] };
 }
 
-/** Every scalar is a string, so that `version: 1.10` stays as it was written. */
+/**
+ * Parses front matter, or returns null if it is invalid. Every scalar is read as a string, so that `version: 1.10` stays as it
+ * was written.
+ */
 function propertiesOf(yaml: string): Readonly<Record<string, unknown>> | null {
   try {
     const document = parseDocument(yaml, { schema: 'failsafe', logLevel: 'silent' });
     const value: unknown = document.errors.length === 0 ? JSON.parse(JSON.stringify(document.toJS())) : null;
     return typeof value === 'object' ? (value as Record<string, unknown> | null) : null;
   } catch {
-    return null; // aliases that refer to themselves
+    return null; // for example, a circular alias
   }
 }

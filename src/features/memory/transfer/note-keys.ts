@@ -1,10 +1,16 @@
-/** The import key of a note's paragraph ends with hashes of the path that was imported and of its file, by which a later import finds it. */
+/**
+ * The import keys of the paragraphs of Markdown notes. A key ends with two source hashes, one for the path that was imported and
+ * one for the paragraph's file. A later import of the same path or file uses them to find the paragraphs that it replaces.
+ */
 import { realpathSync } from 'node:fs';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 
 const SOURCES = /@([0-9a-f]{16})@([0-9a-f]{16})$/;
 
-/** One path with other tags is another source, so that a file can be reused for several subjects. */
+/**
+ * Hashes a path with the import's tags. The same path with other tags is a different source, so that one file can be reused for
+ * several subjects.
+ */
 export function sourceOf(path: string, tags: readonly string[]): string {
   return sha256Hex(JSON.stringify([realpathSync(path), tags.toSorted()])).slice(0, 16);
 }
@@ -17,7 +23,10 @@ export function sourcesIn(key: string): readonly string[] {
   return SOURCES.exec(key)?.slice(1) ?? [];
 }
 
-/** Equal for duplicates, wherever they came from. A paragraph that has ended is no duplicate of one that is written again. */
+/**
+ * Returns a key that is equal for duplicates from any source. A paragraph whose validity has ended (`validTo`) gets a different
+ * key, so that it can be imported again.
+ */
 export function duplicateKey(key: string, validTo: number | null | undefined): string {
   return key.replace(SOURCES, validTo == null ? '' : `/${validTo}`);
 }

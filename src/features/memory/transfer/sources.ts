@@ -1,11 +1,11 @@
-/** Reads the values of files, folders and streams for `import`, one file at a time. */
+/** Reads the entries of files, folders and streams for a memory import, one file at a time. */
 import { createReadStream, existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, extname, join, relative } from 'node:path';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { formatOfName, type Read, type TransferFormat } from './formats.ts';
 import { linesOf, UnreadableText } from './lines.ts';
 
-/** `file` is null for a stream. */
+/** A value that was read, with its file. `file` is null for a stream. */
 export type Located = Read & { readonly file: string | null; readonly isNote?: boolean };
 
 /** Whether the path can be read twice. A pipe cannot. */
@@ -38,7 +38,10 @@ export async function* readPath(path: string, format: TransferFormat | undefined
   else if (others > 0) yield { ...whole, warning: `files that are not ${kind} notes were left out: ${others}` };
 }
 
-/** Without a format, text that starts with `{` is JSON Lines. `name` is the file's name for the note's title and origin. */
+/**
+ * Reads one file or stream. Without a given format, text that starts like JSON is read as JSON Lines. `name` is the file name for
+ * a note's title and origin.
+ */
 export async function* readStream(
   chunks: AsyncIterable<Uint8Array | string>,
   given: TransferFormat | null,
@@ -75,7 +78,10 @@ function parsed(line: string): { readonly value: unknown } | { readonly problem:
   }
 }
 
-/** In order of name, without hidden entries such as `.obsidian` and `.trash`. Follows links, and visits nothing twice. */
+/**
+ * Yields a folder's files recursively in name order, without hidden entries such as `.obsidian` and `.trash`. Follows symbolic
+ * links, and visits nothing twice.
+ */
 function* filesIn(folder: string, visited: Set<string>): Generator<string | Located, void> {
   let names: readonly string[];
   try {

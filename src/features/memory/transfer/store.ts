@@ -1,4 +1,7 @@
-/** The part of import and export that runs in the process that has the memory open. Arguments and results are JSON. */
+/**
+ * The part of memory import and export that runs in the process that has the memory open. Arguments and results are JSON, so that
+ * other processes can call it.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
 import { eachRecord } from '../../../core/ports/index.ts';
@@ -14,7 +17,10 @@ const PAGE_CHARS = 1_000_000;
 const KEYS_KEPT_MS = 10_000;
 const NO_OPERATORS: ReadonlySet<string> = new Set();
 
-/** `differs`: the memory has the entry, with other content. */
+/**
+ * The result for one imported entry. `known` means that the memory already had it, and `differs` that it had it with other
+ * content.
+ */
 export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
 
 export type ImportedNote = Pick<memory.EngramRecord, 'id' | 'origin' | 'tags' | 'changed'> & { readonly key: string };
@@ -25,7 +31,7 @@ export interface NotesPage {
 }
 
 export interface ExportScopes {
-  /** Full names. */
+  /** The full names of the scopes to export. */
   readonly scopes: readonly string[];
   readonly withheld: readonly { readonly scope: string; readonly reason: string }[];
 }
@@ -44,22 +50,28 @@ export class TransferStore {
   readonly #records: MemoryRecords;
   readonly #client: Client;
   readonly #isAgreedOnly: boolean;
-  /** Ids by scope and key. Built when an import starts, and dropped soon after the last one ends. */
+  /**
+   * The deduplication index: memory ids by scope and key. It is built when an import starts, and dropped soon after the last one
+   * ends.
+   */
   readonly #known = new Map<string, string>();
-  /** The imports since whose start `#known` was built. */
+  /** The ids of the imports for which `#known` is up to date. */
   readonly #imports = new Set<string>();
   #expiry: NodeJS.Timeout | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  /** `isAgreedOnly`: proposals are not exported, because an import could not tell them from agreed memories. */
+  /** With `isAgreedOnly`, consensus proposals are not exported, because an import could not tell them from agreed memories. */
   constructor(records: MemoryRecords, client: Client, isAgreedOnly = false) {
     this.#isAgreedOnly = isAgreedOnly;
     this.#records = records;
     this.#client = client;
   }
 
-  /** Stores the entries that are not here yet, so a batch can be repeated. Batches run one at a time, across all imports. */
+  /**
+   * Stores the entries that the memory does not have yet, so a batch can be repeated safely. Batches run one at a time, across
+   * all imports.
+   */
   importBatch(importId: string, agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const batch = this.#queue.then(async () => {
       this.#checkOpen();
@@ -78,7 +90,7 @@ export class TransferStore {
     return batch;
   }
 
-  /** The paragraphs that `agent` has imported into a scope and that have not ended, with their import keys. */
+  /** Returns one page of the entries that `agent` has imported into a scope and that are still valid, with their import keys. */
   async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
     for (const [name, value] of Object.entries({ agent, scope, after })) checkArgument('importedNotes', name, value, is.string);
     this.#checkOpen();
@@ -112,7 +124,8 @@ export class TransferStore {
         if (settings.region !== null) return `restricted to region ${settings.region}`;
       }
       try {
-        await this.#client.recall({ scopes: [scope], limit: 1 }); // what a policy forbids to recall is not exported either
+        // A scope that a policy forbids recalling is not exported either.
+        await this.#client.recall({ scopes: [scope], limit: 1 });
         return null;
       } catch (error) {
         if (wanted === undefined && error instanceof MemoryRefused && error.reason === 'denied') return error.message;
@@ -129,7 +142,7 @@ export class TransferStore {
     return { scopes, withheld };
   }
 
-  /** The next entries after the id `after`. `next` is null on the last page. */
+  /** Returns the page of entries after the id `after`. `next` is null on the last page. */
   async exportPage(
     agent: string,
     scopes: readonly string[],
@@ -145,7 +158,7 @@ export class TransferStore {
       if (!scopes.includes(wholeOf(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
-      const links = record.links.filter(({ kind }) => kind !== REPLACES); // it names a decision of this group only
+      const links = record.links.filter(({ kind }) => kind !== REPLACES); // such a link has meaning only in this consensus group
       const entry = entryOf({ ...record, links }, placeOf(wholeOf(record.scope), path), hasRevisions);
       entries.push(entry);
       chars += JSON.stringify(entry).length;
@@ -196,7 +209,8 @@ export class TransferStore {
 
   #find(scope: string, keys: readonly string[]): memory.EngramRecord | null {
     for (const key of keys) {
-      // An erased memory is not found, and an exported id may be that of a memory here.
+      // Read the record, since it may have been erased. A key with a dot is an exported id, which may also be the id of a local
+      // memory.
       const id = this.#known.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
       const record = id === null ? null : this.#records.engram(id);
       if (record !== null && wholeOf(record.scope) === scope) return record;
@@ -219,9 +233,10 @@ export class TransferStore {
     return this.#say(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
   }
 
+  /** Ends the validity of a paragraph that its note no longer has. */
   async #end(agent: string, id: string, validTo: number): Promise<Stored> {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
-    this.#imports.clear(); // its keys have changed
+    this.#imports.clear(); // its deduplication key has changed, so the index must be rebuilt
     return answer.ok ? { id, state: 'known' } : { refused: answer.message };
   }
 
@@ -230,7 +245,10 @@ export class TransferStore {
     return answer.ok ? { id: answer.id!, state: 'new' } : { refused: answer.message };
   }
 
-  /** The facts whose open conflict is between their own revisions. The sides of other conflicts are exported as memories anyway. */
+  /**
+   * Returns the ids of the facts whose open conflict is between their own revisions. The sides of other conflicts are separate
+   * memories, which are exported anyway.
+   */
   #revisedFacts(): ReadonlySet<string> {
     const ids = new Set<string>();
     for (const { value } of eachRecord(this.#records, 'conflict')) {
@@ -251,12 +269,14 @@ export class TransferStore {
   }
 }
 
-/** Short-lived notes expire, and a verification counts only with its author's signature. */
+/** Leaves out instant memories, which expire, and verifications, which are valid only with their author's signature. */
 function isExported({ type, relation }: memory.EngramRecord): boolean {
   return type !== 'instant' && relation !== 'trust:holds' && relation !== 'trust:fails';
 }
 
-/** The exporter's own scopes get their short names, so that another user can import them. */
+/**
+ * Returns a scope's name in the export. The exporter's own scopes get their short names, so that another user can import them.
+ */
 function placeOf(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
   if (scope === `agent/${path}`) return { scope: 'agent' };
   if (!scope.startsWith(`instance/${path}/`)) return { scope };

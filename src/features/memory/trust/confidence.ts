@@ -1,23 +1,28 @@
 /**
- * What a statement is worth to one reader now. Computed at reading and never stored: multiplied into what is stored, it would
- * shrink with every hand it passes. All in thousandths.
+ * Computes how much confidence one reader should have in a statement. It is computed on each read and never stored, because trust
+ * multiplied into a stored value would compound with every copy. All values are in thousandths.
  */
-/** Nobody is surer than the least sure of what he builds on. `own`: how far the author's word counts at most. */
+/**
+ * Returns a statement's authority, which caps its confidence: the minimum of the author's own limit and its sources' authorities.
+ */
 export function authorityOf(own: number, sources: readonly number[]): number {
   return Math.min(own, ...sources);
 }
 
+/** One author's assertion of a statement. */
 export interface Word {
   readonly author: string;
-  /** As the author asserted it. */
+  /** The confidence that the author stated. */
   readonly confidence: number;
   readonly authority: number;
-  /** The reader's in the author. */
+  /** The reader's trust in the author. */
   readonly trust: number;
 }
 
-/** Of what several said alike: what is left of the doubt once each independent author took his part of it. One author counts
- *  once, with his best word; nobody counts above his authority. */
+/**
+ * Combines several assertions of the same statement by noisy-OR: 1 minus the product of (1 - confidence x trust) over the
+ * authors. Each author counts once, with its strongest assertion, and confidence is capped by authority.
+ */
 export function effectiveConfidence(words: readonly Word[]): number {
   const byAuthor = new Map<string, number>();
   for (const { author, confidence, authority, trust } of words) {

@@ -1,24 +1,26 @@
 /**
- * Global trust from local opinions: the share of attention that a walker gives each peer who follows opinions and now and then
- * starts over at a peer that is trusted beforehand. Where nobody can check a claim it is a first guess; a group that praises
- * itself is kept out by the restart alone, so verdicts of checks count before it.
- * Source: Kamvar, Schlosser and Garcia-Molina, The EigenTrust Algorithm, 2003.
+ * Computes global trust scores from local opinions (Kamvar, Schlosser and Garcia-Molina, "The EigenTrust Algorithm", 2003). As in
+ * PageRank, a peer's score is the share of time that a random walk spends at it. The walk follows opinions and occasionally
+ * restarts at a pre-trusted peer.
+ *
+ * This is only an estimate for claims that cannot be checked. The restart is its sole defence against a colluding group, so
+ * prefer the results of verifications where they exist.
  */
 import { assert } from '../../../core/kernel/index.ts';
 
-/** Peer `from[k]` values `to[k]` at `value[k]`, not negative. What one says of itself counts nothing. */
+/** A weighted graph: peer `from[k]` rates peer `to[k]` with the non-negative `value[k]`. Self-ratings are ignored. */
 export interface TrustGraph {
   readonly peers: number;
   readonly from: ArrayLike<number>;
   readonly to: ArrayLike<number>;
   readonly value: ArrayLike<number>;
-  /** By peer, not negative, not all 0: whom everybody trusts to begin with. */
+  /** The initial trust in each peer. Values must be non-negative and not all 0. */
   readonly pretrust: ArrayLike<number>;
 }
 
 /**
- * Scores that add up to 1. `restart`, above 0 and up to 1: how often the walker starts over. O(peers + opinions) a round; after
- * `roundsMax` it answers what it has, off by less than (1 - restart)^roundsMax.
+ * Returns scores that sum to 1. `restart` is the restart probability, above 0 and at most 1. A round takes O(peers + opinions)
+ * time. After `roundsMax` rounds it returns the current estimate, whose error is below (1 - restart)^roundsMax.
  */
 export function eigenTrust(
   { peers, from, to, value, pretrust }: TrustGraph,
@@ -37,7 +39,7 @@ export function eigenTrust(
   let scores = start;
   for (let round = 0; round < roundsMax; round++) {
     const next = new Float64Array(peers);
-    let silent = 0; // who has no opinion has that of everybody
+    let silent = 0; // the score of peers without opinions, which is redistributed by pre-trust
     for (let i = 0; i < peers; i++) if (given[i] === 0) silent += scores[i]!;
     for (let k = 0; k < from.length; k++) {
       if (counts(k)) next[to[k]!]! += (scores[from[k]!]! * value[k]!) / given[from[k]!]!;

@@ -1,4 +1,4 @@
-/** How far a word counts: pure arithmetic, rows in and scores out. Whoever asks keeps the evidence. */
+/** Trust, reputation and confidence scoring. These are pure computations: the caller supplies and stores the evidence. */
 export { eigenTrust, type TrustGraph } from './eigen-trust.ts';
 export { type Evidence, Reputation } from './reputation.ts';
 export { transitiveTrust, type Vouch } from './transitive.ts';

@@ -1,19 +1,19 @@
 /**
- * Reputation as counters of evidence. The evidence is a set, and the score a function of it and of a time: replicas that hold the
- * same evidence agree, in whatever order it came. Old evidence fades, and the score goes back to where everybody begins.
+ * Scores authors by verdicts on their claims. A score depends only on the set of evidence and the time, so replicas with the same
+ * evidence agree, whatever its order of arrival. Old evidence decays, and the score returns to its initial value.
  *
- *   score = initial + sum over evidence of decay^age x (boost, or -penalty)      within 0..1000, age in whole buckets of time
+ *   score = initial + sum over evidence of decay^age x (boost or -penalty)      clamped to 0..1000; age in whole time buckets
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
 
-/** Somebody checked what somebody said. */
+/** A verdict: `rater` checked the claim of `author`, and found it true (`holds`) or false. */
 export interface Evidence {
   readonly rater: string;
   readonly author: string;
   readonly claim: string;
-  /** Where the claim stands: who may not read it does not hear what was found. */
+  /** The claim's scope. The verdict counts only for readers of that scope. */
   readonly scope: string;
   readonly holds: boolean;
   readonly at: Millis;
@@ -21,29 +21,31 @@ export interface Evidence {
 
 type Rules = Extract<memory.TrustRules, { readonly model: 'reputation' }>;
 
-const VERDICTS_MAX = 10_000; // scored in a millisecond if each has a bucket of its own; the oldest has faded by then
-const BUCKETS_MAX = 8; // lengths of buckets, as the federations of a host have them
+const VERDICTS_MAX = 10_000; // the oldest is dropped beyond this; scoring takes about a millisecond even with one bucket each
+const BUCKETS_MAX = 8; // distinct bucket lengths that are cached; each federation can have its own
 
 interface Counter {
   readonly scope: string;
-  /** The bucket of time. */
+  /** The index of the time bucket. */
   readonly at: number;
   holds: number;
   fails: number;
 }
 
-/** Evidence as it comes and goes, counted as it does: a score costs as many steps as there are buckets of time with evidence, not as many
- *  as there are verdicts. Nobody testifies for himself, and each rater counts once for a claim: with the latest word. */
+/**
+ * Maintains counters as evidence is added and removed, so that scoring takes one step per time bucket instead of one per verdict.
+ * Verdicts on one's own claims are ignored, and only a rater's latest verdict on a claim counts.
+ */
 export class Reputation {
-  /** Verdicts by rater, author and claim, each under its id. */
+  /** Verdicts by id, grouped by rater, author and claim. */
   readonly #words: LargeMap<string, Map<string, Evidence>> = new LargeMap();
-  /** The claim that a verdict is about, by its id, and when it came among them. */
+  /** By verdict id, its group's key in `#words` and its arrival number. */
   readonly #claims: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
-  /** Their ids by that, from `#oldest` on. */
+  /** Verdict ids by arrival number, starting at `#oldest`. */
   readonly #came: LargeMap<number, string> = new LargeMap();
   #oldest = 0;
   #next = 0;
-  /** By length of a bucket, author, and bucket with scope. */
+  /** Counters by bucket length, then author, then bucket and scope. */
   readonly #counters: Map<Millis, Map<string, Map<string, Counter>>> = new Map();
 
   set(id: string, evidence: Evidence): void {
@@ -67,7 +69,10 @@ export class Reputation {
     return true;
   }
 
-  /** In thousandths by author, for authors with evidence in scopes that are `readable`; all others are at `initial`. */
+  /**
+   * Returns the score, in thousandths, of each author with evidence in `readable` scopes. All other authors have the score
+   * `initial`.
+   */
   scores(
     { initial, decay, boost, penalty, bucket }: Rules,
     now: Millis,
@@ -100,7 +105,7 @@ export class Reputation {
     }
   }
 
-  /** O(evidence) the first time. */
+  /** Returns the counters for a bucket length. The first call builds them in O(evidence) time. */
   #countersOf(bucket: Millis): ReadonlyMap<string, ReadonlyMap<string, Counter>> {
     const known = this.#counters.get(bucket);
     if (known !== undefined) return known;
@@ -115,7 +120,7 @@ export class Reputation {
 function latest(words: Iterable<Evidence>): Evidence | null {
   let last: Evidence | null = null;
   for (const each of words) {
-    // At the same instant the bad news counts, on every replica.
+    // On a tie, the negative verdict wins, so that every replica picks the same.
     if (last === null || each.at > last.at || (each.at === last.at && !each.holds)) last = each;
   }
   return last;
@@ -135,7 +140,7 @@ function count(counters: Map<string, Map<string, Counter>>, bucket: Millis, evid
   else counters.delete(author);
 }
 
-/** By squaring: the same on every machine, which `Math.pow` is not. */
+/** Exponentiation by squaring. Unlike `Math.pow`, it gives the same result on every machine. */
 export function power(base: number, exponent: number): number {
   let [result, square] = [1, base];
   for (let rest = exponent; rest > 0; rest = Math.floor(rest / 2)) {

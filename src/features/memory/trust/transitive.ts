@@ -1,6 +1,7 @@
 /**
- * Trust in those whom one does not know, through those whom one does: the best single path, each further hop worth less. Paths are
- * never added up, because many of them may lead through the same liar. Whom no path reaches is not trusted at all.
+ * Computes an agent's trust in others through chains of direct trust. It uses the best single path, discounted for each further
+ * hop. Paths are never summed, because many may pass through the same dishonest agent. An agent that no path reaches gets no
+ * trust.
  */
 /** `from` trusts `to` directly, in thousandths. */
 export interface Vouch {
@@ -9,7 +10,10 @@ export interface Vouch {
   readonly trust: number;
 }
 
-/** In thousandths by name, the viewer at 1000. `decay` in thousandths for each hop after the first. O(hops x vouches). */
+/**
+ * Returns the viewer's trust in each reachable agent, in thousandths, with the viewer at 1000. `decay`, in thousandths, applies
+ * to each hop after the first. Takes O(hops x vouches) time.
+ */
 export function transitiveTrust(
   viewer: string,
   vouches: readonly Vouch[],

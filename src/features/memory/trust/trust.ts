@@ -1,4 +1,7 @@
-/** The models of trust as one table: by author, `*` for everybody else, in thousandths. */
+/**
+ * Evaluates any of the trust models to one table of a viewer's trust in each author, in thousandths. The key `*` has the default
+ * for all other authors.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Reputation } from './reputation.ts';
@@ -7,7 +10,10 @@ import { transitiveTrust, type Vouch } from './transitive.ts';
 
 const DAY: Millis = 86_400_000;
 
-/** Everybody begins at two thirds; a claim that held is worth a tenth of what one that did not costs. Halved after a month. */
+/**
+ * Every author starts at two thirds. A confirmed claim gains a tenth of what a refuted one costs. Evidence has a half-life of a
+ * month.
+ */
 export const DEFAULT_TRUST: memory.TrustRules = {
   model: 'reputation',
   initial: 666,
@@ -26,9 +32,12 @@ export interface TrustBasis {
   readonly now: Millis;
 }
 
-const NAMED_MAX = 1024; // authors of one table: it goes with every question
+const NAMED_MAX = 1024; // authors per table, which is sent with every search
 
-/** Whoever is not named counts as `*`; where too many differ from it those are named who are trusted least, then those who are most. */
+/**
+ * Builds the viewer's trust table. If there are too many authors, it keeps first those furthest below the default, then the most
+ * trusted.
+ */
 export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonly<Record<string, number>> {
   switch (rules.model) {
     case 'uniform':
@@ -44,7 +53,10 @@ export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonl
   }
 }
 
-/** In thousandths of the greatest share. A few thousandths off: it is read at once, not computed for long. */
+/**
+ * Returns the EigenTrust scores, in thousandths of the highest. A loose tolerance keeps this fast, at an error of a few
+ * thousandths.
+ */
 function sharesOf(vouches: readonly Vouch[], pretrusted: readonly string[]): readonly (readonly [string, number])[] {
   const names = [...new Set([...pretrusted, ...vouches.flatMap(({ from, to }) => [from, to])])];
   const places = new Map(names.map((name, i) => [name, i]));
