@@ -15,7 +15,7 @@ export interface Turn {
   readonly out: Effects;
 }
 
-/** A turn that handles a message, with its sender and envelope. */
+/** A turn that handles a message. `speaker` is the message's sender. */
 export interface Heard extends Turn {
   readonly speaker: Speaker;
   readonly envelope: Envelope;

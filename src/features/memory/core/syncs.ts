@@ -100,7 +100,7 @@ export class Syncs implements Part {
       this.#peers.set(key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
       out.timer(HEALTH, now);
-    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // catch up on what peers wrote while this host was down
+    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // catch up after a restart
   }
 
   timer(key: string, turn: Turn): void {

@@ -2,9 +2,9 @@
  * The stored encoding of a memory's records. It is applied below the host and above encryption, so the actor and its readers see
  * only decoded records.
  *
- *   table             encoding                                         notes
- *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}     memory entries (`engram`) omit fields with default values
- *   seen              [until, id, scope]                               the host's cached reply to a write; other replies are unchanged
+ *   table             encoding                                       notes
+ *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}   memory entries (`engram`) omit fields with default values
+ *   seen              [until, id, scope]                             the host's cached reply to a write; others are unchanged
  *
  * Entries and summaries have a checksum because they are read without verifying the signed logs that they derive from. Records of
  * version 1 have neither encoding.

@@ -1,6 +1,7 @@
 /**
  * Scores authors by verdicts on their claims. A score depends only on the set of evidence and the time, so replicas with the same
- * evidence agree, whatever its order of arrival. Old evidence decays, and the score returns to its initial value.
+ * evidence agree, whatever its order of arrival (up to `VERDICTS_MAX` verdicts). Old evidence decays, and the score returns to
+ * its initial value.
  *
  *   score = initial + sum over evidence of decay^age x (boost or -penalty)      clamped to 0..1000; age in whole time buckets
  */
