@@ -1,17 +1,20 @@
 /**
- * How good the plans of a mesh are, in the terms by which it is judged: how near the expected time, how soon for somebody new, how soon
- * again after a change. Owns only these counts, of everybody who answered since the start; a dispatch adds what it learns.
+ * Measures how well a mesh coordinator predicts the time that its agents need to prepare for an operation: the prediction error,
+ * the warm-up of a new agent, and the recovery after a change in latency. Each `Dispatch` adds its observations when its
+ * operation ends. The counts start at zero when the coordinator starts.
  */
 
 import { SETTLED_AFTER } from './registry.ts';
 
-/** What came of plans; null: nothing to judge by yet. */
+/** Accuracy metrics. Each is null until there are enough samples. */
 export interface Accuracy {
-  /** Of class A, ready within 50 ms of when that was expected: their share. */
+  /** The share of class A (edge) agents that were ready within 50 ms of the predicted time. */
   readonly near: number | null;
-  /** How often an agent was seen until 95 % of the plans for it held from then on. */
+  /** How many observations of an agent are needed before 95 % of its predictions hold. */
   readonly coldStart: number | null;
-  /** Operations in a row in which more were late than planned for, by more than a point; the longest row. */
+  /**
+   * The longest run of consecutive rounds in which the share of late agents exceeded the plan by more than one percentage point.
+   */
   readonly recovery: number | null;
 }
 
@@ -19,9 +22,10 @@ export const NEAR_MS = 50;
 const NEAR_KEPT = 100_000;
 const COLD_COUNTS = 10;
 const COLD_SHARE = 0.95;
-/** Of fewer each one decides. */
+/** The minimum sample size. With fewer, single agents would dominate a metric. */
 const COUNTED_MIN = 200;
 
+/** Of `of` predictions, `held` were met. */
 interface Count {
   held: number;
   of: number;
@@ -34,40 +38,43 @@ function add(count: Count, held: boolean): void {
 
 export class AccuracyCounts {
   readonly #near: Count = { held: 0, of: 0 };
-  /** By how often they were seen before. */
+  /** Indexed by the number of earlier observations of the agent. */
   readonly #cold: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
   readonly #round = { held: 0, of: 0, tau: 0 };
   #rounds = 0;
   #short = 0;
   #longest = 0;
 
-  // No fractions in what is called for each agent: each would be an object to collect.
+  // The per-agent methods take no floating-point arguments, because each would be boxed and add garbage collection.
 
-  /** Of class A: at most `NEAR_MS` from when it was expected. */
+  /** Records whether a class A agent was ready within `NEAR_MS` of the predicted time. */
   near(wasNear: boolean): void {
     const near = this.#near;
     add(near, wasNear);
     if (near.of < NEAR_KEPT) return;
-    // The newest count most.
+    // Halve the counts, so that recent samples weigh more.
     near.of /= 2;
     near.held /= 2;
   }
 
-  /** An agent that was seen `seen` times before was told so early that it would be ready with a chance of tau (in thousandths), and was or was not. */
+  /**
+   * Records whether an agent was ready in time. `seen` is its number of earlier observations, and `tau` is the planned
+   * probability of being ready, in thousandths.
+   */
   planned(seen: number, tau: number, wasReady: boolean): void {
     const [cold, round] = [this.#cold[seen], this.#round];
     if (cold !== undefined) add(cold, wasReady);
-    if (seen < SETTLED_AFTER) return; // who is new is no change
+    if (seen < SETTLED_AFTER) return; // a new agent's misses do not indicate a change in latency
     add(round, wasReady);
     round.tau += tau;
   }
 
-  /** An operation is over. Small ones are looked at together, until there was one answer for each two agents. */
+  /** Called when an operation ends. Small operations accumulate into one round until it has a sample for every two agents. */
   over(agents: number): void {
     const { held, of, tau: thousandths } = this.#round;
     const tau = thousandths / 1_000;
     if (of < COUNTED_MIN || of < agents / 2) return;
-    // What chance does to so few is no change.
+    // Allow three standard deviations of binomial noise.
     const chance = 3 * Math.sqrt((tau / of) * (1 - tau / of) * of);
     const isShort = held < tau - 0.01 * of - chance;
     this.#short = isShort ? this.#short + 1 : 0;
@@ -77,7 +84,7 @@ export class AccuracyCounts {
   }
 
   read(): Accuracy {
-    // From the last count back to the first: as long as 95 % of all from there on held.
+    // Find the smallest observation count from which 95 % of the predictions held.
     let coldStart = this.#cold.findLastIndex(({ of }) => of >= COUNTED_MIN) + 1;
     const isKnown = coldStart > 0;
     for (let from = coldStart - 1, held = 0, of = 0; from >= 0; from--) {

@@ -1,6 +1,7 @@
 /**
- * Scans the region's agents once a second: restarts those that are down, replaces lost leads, and reports latency
- * spikes, opened breakers and cascading failures.
+ * The part of a mesh coordinator that scans the agents of its region once a second. It restarts agents that are down, replaces
+ * lost cluster leads, and reports latency spikes, opened circuit breakers and cascading failures. Agents form clusters, clusters
+ * form sectors, and a region is the set of sectors of one coordinator. "Impedance" is an agent's predicted latency.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Random } from '../../../core/kernel/index.ts';
@@ -94,7 +95,7 @@ export class AgentRecovery {
       );
   }
 
-  /** Scans the next batch for agents that are offline, back or slow. Returns true when the scan is complete. */
+  /** Scans the next batch for agents that are offline, recovered or slow. Returns true when the scan is complete. */
   #scanBatch(now: number): boolean {
     const { registry, recovery } = this.#region;
     const { clusterOf, sectorOf, classOf } = this.#region.places.topology;

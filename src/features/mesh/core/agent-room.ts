@@ -1,9 +1,11 @@
 /**
- * The room `mesh-agents`: the agents of one host as rows. Each prepares as soon as it hears, waits at the gate, and commits at T on the
- * host's own clock. Owns who is told what and when they report: one message for each operation and millisecond. What an agent
- * does, and for how long, is its crew's. Durable: `home` (whose agents these are). Soft: what is under way.
+ * The `mesh-agents` actor, which plays the agents of one host in a simulated mesh. An agent prepares as soon as it receives an
+ * operation, waits, and commits at the target time T on the host's clock. The actor batches their reports to the coordinators
+ * into one message per operation and millisecond. A `Crew` models what each agent does and how long it takes.
  *
- *   prepare ─▶ work ─▶ ready ┄┄ parked ┄┄▶ T: committed          ready after T: committed then, too late to count
+ * The table `home` stores which agents this host has. Operations in progress are not stored.
+ *
+ *   prepare ─▶ work ─▶ ready ┄┄ waiting ┄┄▶ T: committed          ready after T: commits then, too late to count
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { base64, type Millis } from '../../../core/kernel/index.ts';
@@ -11,37 +13,41 @@ import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../c
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { hostPart, type MeshLayout, Places } from './places.ts';
 
-/** Rows of one report: the coordinator folds them in half a millisecond. */
+/** The most rows in one report. A coordinator processes this many in half a millisecond. */
 const REPORTED_AT_ONCE = 1_024;
-/** Without a beat for so long this host may have been given up: its agents begin nothing more. Shorter than what makes others adopt them. */
+/**
+ * After this long without a coordinator's heartbeat, the host may have been declared lost, so its agents start no new work. It is
+ * shorter than the timeout after which other hosts adopt the agents.
+ */
 const LEASE_MS = 20_000;
 const UNDER_WAY_MAX = 256;
-/** After T + window: who is not ready by then is not waited for. */
+/** How long an operation is kept after its commit window closes. Agents that are not ready by then are not reported. */
 const LINGER_MS = 5_000;
 
-/** What an agent makes of an instruction. All spans in microseconds. */
+/** The simulated timing and outcome of one agent's work on an instruction. Durations are in microseconds. */
 export interface Work {
   forwardUs: number;
   waitUs: number;
   serviceUs: number;
-  /** Until its word is at the host again. */
+  /** The time that its report takes to get back to the host. */
   backUs: number;
-  /** By how much it misses T when it commits. */
+  /** The offset of its commit from T. */
   gateUs: number;
   conflict: Omit<mesh.Conflict, 'agent'> | null;
   answer: string | null;
 }
 
+/** Models the behavior of a host's agents. */
 export interface Crew {
-  /** False: it is dead, nothing comes. Fills `into` otherwise. */
+  /** Fills `into` with the agent's work on `order`. Returns false if the agent is dead and will not respond. */
   work(agent: number, order: mesh.Prepare, now: Millis, into: Work): boolean;
   isAlive(agent: number, now: Millis): boolean;
   queueDepth(agent: number): number;
-  /** First 32 bits of the hash of its context; 0: none. */
+  /** The first 32 bits of the agent's context hash, or 0 if it has no context. */
   contextOf(agent: number): number;
-  /** Starts it anew with this context; false: it could not be. */
+  /** Restarts the agent with this context. Returns false if the restart failed. */
   restore(agent: number, context: number, now: Millis): boolean;
-  /** An agent did what was asked, at T or when it could: once for each time it does. */
+  /** Called once for each commit, whether at T or later. `standsFor` is the invited agent whose slot it fills. */
   committed?(agent: number, order: mesh.Prepare, standsFor: number, at: Millis): void;
 }
 
@@ -51,15 +57,16 @@ export interface AgentRoomOptions {
   readonly crew: Crew;
 }
 
+/** One agent's part in an operation. `owner` is the invited agent, which differs from `agent` if `agent` is a standby. */
 interface Seat {
-  /** Who told it, and hears of it. */
+  /** The coordinator that sent the instruction and receives the reports. */
   readonly coordinator: string;
   readonly agent: number;
   readonly owner: number;
   readonly readyAt: Millis;
   readonly work: Work;
   isDown: boolean;
-  /** Its second coordinator hears of it too; it does nothing twice. */
+  /** True for a copy that only reports to a second coordinator. The agent does not repeat the work. */
   readonly isEcho: boolean;
 }
 
@@ -108,7 +115,7 @@ export class AgentRoom implements Room {
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     for (const { value } of records) this.#adopt(value as readonly number[]);
     for (const beat of this.#beats) beat.heard = now;
-    this.#sequence = now; // grows over restarts
+    this.#sequence = now; // keeps the sequence increasing across restarts
     out.timer('state', now + 1 + (this.#host % 100));
   }
 
@@ -120,7 +127,7 @@ export class AgentRoom implements Room {
     if (input.kind === 'message') this.#message(input.envelope, now, out);
   }
 
-  /** Agents here, and operations under way. */
+  /** Returns the number of agents on this host and of operations in progress. */
   query(): { readonly agents: number; readonly underWay: number } {
     return { agents: this.#agents.length, underWay: this.#underWay.size };
   }
@@ -149,13 +156,13 @@ export class AgentRoom implements Room {
     }
   }
 
-  // ---- an operation -------------------------------------------------------------------------------------------------
+  // ---- operations ---------------------------------------------------------------------------------------------------
 
   #prepare(order: mesh.Prepare, coordinator: string, now: Millis, out: Effects): void {
     if (this.#beats.every(({ heard }) => now - heard > LEASE_MS)) return;
     let running = this.#underWay.get(order.operation);
     if (running === undefined) {
-      if (this.#underWay.size >= UNDER_WAY_MAX) return; // silence is heard as such, and a standby is told
+      if (this.#underWay.size >= UNDER_WAY_MAX) return; // the coordinator gets no reply and instructs a standby
       const { epoch, target } = order;
       const tables = { seats: new Map(), echoes: new Map(), ready: new Reports(), commits: new Reports() };
       running = { order, ...tables, epoch, target, hasCommitted: false };
@@ -216,7 +223,7 @@ export class AgentRoom implements Room {
     out.timer(operation, Math.max(now, next));
   }
 
-  /** Told by both parents of its cluster: it does it once, and both hear of it. */
+  /** Handles an instruction that arrived from both coordinators of a cluster. The agent acts once and reports to both. */
   #echo(running: UnderWay, key: number, seat: Seat, coordinator: string, now: Millis): void {
     if (seat.coordinator === coordinator || running.echoes.has(key)) return;
     const echo: Seat = { ...seat, coordinator, isEcho: true };
@@ -239,7 +246,7 @@ export class AgentRoom implements Room {
     out: Effects,
   ): void {
     const running = this.#underWay.get(operation);
-    if (running === undefined || running.hasCommitted) return; // too late: what was committed under the old epoch does not count
+    if (running === undefined || running.hasCommitted) return; // too late: a commit under the old epoch is not counted
     if (action === 'ABORT') {
       this.#underWay.delete(operation);
       return out.timer(operation, null);
@@ -255,7 +262,7 @@ export class AgentRoom implements Room {
     this.#step(operation, now, out);
   }
 
-  /** What it said of these may be lost. */
+  /** Resends the commit reports for the given slots, in case the first ones were lost. */
   #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
     const running = this.#underWay.get(operation);
     if (running !== undefined && !running.hasCommitted) return;
@@ -283,7 +290,7 @@ export class AgentRoom implements Room {
       forward_us: seats.map(({ work }) => Math.round(work.forwardUs)),
       wait_us: seats.map(({ work }) => Math.round(work.waitUs)),
       service_us: seats.map(({ work }) => Math.round(work.serviceUs)),
-      bound_us: 0, // they go by the clock of this host
+      bound_us: 0, // the agents use this host's clock
       ...(conflicts.length > 0 ? { conflicts } : {}),
       ...(hasAnswers ? { answers: seats.map(({ work }) => work.answer ?? '') } : {}),
     };
@@ -302,7 +309,7 @@ export class AgentRoom implements Room {
     out.send({ contract: mesh.CommittedEvent, data, audience: seats[0]!.coordinator, subject: order.operation, priority: 2 });
   }
 
-  // ---- in between ---------------------------------------------------------------------------------------------------
+  // ---- heartbeats, restarts and adoption ----------------------------------------------------------------------------
 
   #report(now: Millis, out: Effects): void {
     const agents = this.#agents;
@@ -356,15 +363,15 @@ export class AgentRoom implements Room {
     const agents: number[] = [];
     for (let run = 0; run < runs.length; run += 2) for (let i = 0; i < runs[run + 1]!; i++) agents.push(runs[run]! + i);
     this.#agents = Uint32Array.from(agents);
-    this.#toldDepth = new Uint16Array(agents.length).fill(65_535); // all of them are news
+    this.#toldDepth = new Uint16Array(agents.length).fill(65_535); // forces every agent into the next heartbeat
     this.#toldContext = new Uint32Array(agents.length);
   }
 }
 
-/** Who is to be reported when, to whom. Sorted when it is asked after something new came: most comes all at once. */
+/** A queue of reports by due time. It is sorted lazily, because most entries are added at once. */
 class Reports {
   readonly #seats = new Map<Millis, Seat[]>();
-  /** The next one last. */
+  /** Due times in descending order, so the next one is last. */
   #ticks: Millis[] = [];
   #isSorted = true;
 
@@ -382,7 +389,7 @@ class Reports {
     this.#isSorted = false;
   }
 
-  /** Takes out what is due: each report for one coordinator, none too large. */
+  /** Removes the due entries and groups them by coordinator, at most `REPORTED_AT_ONCE` per report. */
   due(now: Millis): readonly (readonly Seat[])[] {
     const reports: Seat[][] = [];
     const open = new Map<string, Seat[]>();

@@ -1,18 +1,21 @@
 /**
- * What is not usual: one agent that got slow, one that cannot be predicted, a cluster that moved as one. Owns the thresholds and
- * says what it sees; only the last has a consequence here, because weights that somebody may be steering must not be followed.
+ * Detects latency anomalies in a mesh: an agent that became slow, an agent that is unpredictable, and a cluster whose agents all
+ * shifted together. The first two are only reported. A coordinated shift may be manipulation, so it freezes the cluster's latency
+ * estimates. "Impedance" is an agent's predicted latency, and a residual is log(measured / predicted).
  */
 import type { Estimator } from './estimator.ts';
 import { instabilityOf, type Registry } from './registry.ts';
 
-/** Times the usual impedance of the same agent. */
+/** A spike is an impedance above this multiple of the agent's usual one. */
 const SPIKE = 2;
-/** Robust coefficient of variation of (measured / predicted); a steady agent is at 0.2 to 0.4. */
+/** The limit for the robust coefficient of variation of (measured / predicted). A steady agent is at 0.2 to 0.4. */
 const UNSTABLE_ABOVE = 0.8;
-/** Of the members heard in one round, at least this share by at least this factor in one direction. Chance does not do that to
- *  five of eight agents that agree with nobody else. */
+/**
+ * A shift is coordinated if at least this share of the responding agents moved in one direction by more than `COORDINATED_LOG`.
+ * Five of eight independent agents are unlikely to do so by chance.
+ */
 const COORDINATED_SHARE = 0.6;
-const COORDINATED_LOG = 0.4054651081081644; // a factor of 1.5
+const COORDINATED_LOG = 0.4054651081081644; // ln 1.5, a factor of 1.5
 const COORDINATED_MIN = 5;
 
 export type Anomaly = 'spike' | 'unstable';
@@ -29,8 +32,9 @@ export function isUnstable({ observations, residual }: Registry, agent: number):
 }
 
 /**
- * The residuals of a cluster in one round, before they are learned from. `moved`: its members went one way together, so nothing is to be
- * learned from this. `frozen`: they did so the time before as well. A core that stood still for 100 ms does that to a cluster once.
+ * Checks a cluster's residuals from one round before the estimator learns from them. Returns `moved` if its agents shifted
+ * together, in which case the round must be ignored. Returns `frozen`, and freezes the estimates, if they shifted the same way in
+ * the previous round too. One shift is not enough, because a CPU stall of 100 ms also causes one.
  */
 export function freezeIfCoordinated(
   estimator: Estimator,

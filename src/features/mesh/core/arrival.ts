@@ -1,11 +1,14 @@
 /**
- * Arrival: when to tell whom, so that everybody who was invited is ready at T. Pure: it returns a plan, the runtime sends.
- * An agent PREPAREs as soon as it hears and COMMITs at T on its own clock, so the lead needs to be long enough and not exact.
- * Owns the choice of T, the send buckets and what happens to an agent that does not fit; nobody is dropped from the count.
+ * Plans when to send an operation to each invited agent of a mesh, so that all are ready at the target time T. It chooses T, the
+ * send times and the standbys, and returns a plan that the caller carries out.
  *
- *   now ──── send ──── lead ────▶ prepared ┄┄ parked ┄┄▶ T commit          told in time
- *   now ──── send ── lead ──✗  hedge ── standby's lead ──▶ T commit      its standby commits for it
- *   now ─ send ─────────────── lead ─────────────── T ──▶ own T        late-join: told at once, not ready at T
+ * An agent prepares as soon as it receives the operation and commits at T on its own clock. Its lead (the predicted time from
+ * send to ready) therefore only has to be long enough, not exact. Each invited agent has a slot in the plan, and counts towards
+ * the total even if it cannot make T. Per-class arrays follow the order of `CLASSES`.
+ *
+ *   now ──── send ──── lead ────▶ prepared ┄┄ parked ┄┄▶ T commit          sent in time
+ *   now ──── send ── lead ──✗  hedge ── standby's lead ──▶ T commit      its standby commits instead
+ *   now ─ send ─────────────── lead ─────────────── T ──▶ own T        late join: sent at once, not ready at T
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { type Need, type NoMatch, QuantileSketch } from '../../../core/structures/index.ts';
@@ -13,46 +16,55 @@ import { CLASSES, HUMAN } from './classes.ts';
 import type { Estimator } from './estimator.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
-const SKETCH_ERROR = 1.032; // of a lead sketch: rounded up, nobody is left out by it
-/** A T further away belongs to a calendar: leads of now say nothing about then, and 10 minutes of buckets are 2.4 MB. */
+const SKETCH_ERROR = 1.032; // the relative error of a lead sketch; rounding up by it excludes no agent
+/** The furthest T that can be planned. Current leads do not predict a later one, and 10 minutes of buckets take 2.4 MB. */
 export const HORIZON_MS = 600_000;
-/** The latest send is this long before the standby must start, so that PREPARED can come back. */
+/** Slack before a standby must start, so that the first agent's PREPARED report can arrive. */
 const PREPARED_GRACE_MS = 20;
 
-/** A window as wide as this is no instant: somebody waits for what an agent does, as long as it takes. */
+/** A commit window at least this wide means that the caller waits for the work to finish rather than for an exact instant. */
 export const PATIENT_WINDOW_MS = 10_000;
 
-/** A third slot would wait for two others. */
+/** The most slots that one agent is a standby for. A third would queue behind two others. */
 const STANDBY_FOR_MAX = 2;
 
-/** What becomes of an invited agent. */
+/**
+ * The values of `ArrivalPlan.fate`. `SEND`: the agent gets the operation in time. `SUBSTITUTED`: it is down and its standby takes
+ * the slot. `LATE_JOIN`: it cannot be ready by T. `ABSTAIN`: it is down and has no standby.
+ */
 export const SEND = 0;
 export const SUBSTITUTED = 1;
 export const LATE_JOIN = 2;
 export const ABSTAIN = 3;
 
 export type HoldPolicy = 'park' | 'just-in-time';
-/** `park`: told at once, costs the receiver nothing to wait. A GPU slot is worth something: told as late as its lead allows. */
+/**
+ * When to send, by class. `park` sends at once, because waiting costs the agent nothing. `just-in-time` sends as late as the lead
+ * allows, because a waiting GPU is expensive.
+ */
 export const HOLD_POLICY: readonly HoldPolicy[] = ['park', 'park', 'park', 'just-in-time', 'park', 'park'];
 
-/** By class: what waiting ready costs, where others cost 1. A GPU that waits is one that infers nothing. */
+/** The relative cost of waiting while ready, by class. It is higher for a GPU, which serves no inference meanwhile. */
 export const HOLD_COST: readonly number[] = [1, 1, 1, 2, 1, 1];
 
 export interface ArrivalRequest {
   readonly now: number;
-  /** T in host ms, or the share of agents that must fit and T is the first time at which they do. */
+  /** T in milliseconds on the host's clock, or a share of the agents, in which case T is the earliest time that they can meet. */
   readonly target: number | { readonly share: number };
-  /** Half of the window around T in which a commit counts, ms. */
+  /** Half the width of the window around T in which a commit counts, in milliseconds. */
   readonly windowMs: number;
-  /** By class: payload units and the quantile of the lead. */
+  /** By class: the payload size (`units`), and the latency quantile to use as the lead (`tau`). */
   readonly units: readonly number[];
   readonly tau: readonly number[];
-  /** Dense ids, or everybody but people. A person is asked before T is set and does not belong to an operation of ms. */
+  /**
+   * Agent numbers. The default is every agent except people, who are consulted before T is set and cannot meet millisecond
+   * deadlines.
+   */
   readonly invited?: Uint32Array;
   readonly needs?: readonly Need[];
   readonly policy?: readonly HoldPolicy[];
   readonly hedge?: boolean;
-  /** How long a message takes from the root to the leads. */
+  /** The time that a message takes from the root of the mesh to the clusters' lead agents. */
   readonly treeMs?: number;
 }
 
@@ -60,19 +72,19 @@ export interface ArrivalPlan {
   readonly now: number;
   readonly target: number;
   readonly windowMs: number;
-  /** The slots, one for each invited agent; all columns are by slot. */
+  /** The agent in each slot. `fate`, `leadMs`, `sendInMs`, `standby` and `hedgeInMs` are indexed by slot. */
   readonly invited: Uint32Array;
   readonly fate: Uint8Array;
   readonly leadMs: Float32Array;
-  /** From `now` on, ms; Infinity: never. */
+  /** The send time in milliseconds from `now`, or Infinity for never. */
   readonly sendInMs: Float32Array;
-  /** Stands by or was put in its place; -1: nobody. Empty in a plan without standbys. */
+  /** The slot's standby or substitute, or -1 for none. Empty in a plan without standbys. */
   readonly standby: Int32Array;
-  /** When the standby is told unless the slot is prepared, from `now` on; Infinity: never. */
+  /** When to instruct the standby if the slot is not prepared yet, in milliseconds from `now`, or Infinity for never. */
   readonly hedgeInMs: Float32Array;
-  /** Slots in the order of sending, those that are sent. */
+  /** The slots that are sent, in order of send time. */
   readonly order: Uint32Array;
-  /** By fate. */
+  /** The number of slots with each fate. */
   readonly counts: Int32Array;
 }
 
@@ -82,15 +94,18 @@ export type Planned =
   | { readonly ok: false; readonly reason: 'target-too-far'; readonly horizonMs: number }
   | { readonly ok: false; readonly reason: 'nobody-invited' | 'nobody-healthy' }
   | { readonly ok: false; readonly reason: 'nobody-capable'; readonly lacking: NoMatch }
-  /** Nobody fits; `earliest` is the first T at which the quantile `share` of the leads does. */
+  /** No agent can be ready in time. `earliest` is the first T that `share` of the agents can meet. */
   | { readonly ok: false; readonly reason: 'target-too-soon'; readonly earliest: number; readonly share: number };
 
-/** Leads in ms up to 17 minutes, within 3.2 %. Mergeable: a cluster's has at most as many entries as agents. */
+/**
+ * Creates a mergeable quantile sketch for leads in milliseconds, up to 17 minutes and accurate to 3.2 %. A cluster's sketch has
+ * at most one entry per agent.
+ */
 export function leadSketch(): QuantileSketch {
   return new QuantileSketch(4, 20);
 }
 
-/** What a leader says upward of its cluster: the leads of those who are up, as of the last refresh. */
+/** Builds the sketch that a cluster reports upward: the leads of its running agents as of the last refresh. */
 export function clusterSketch({ topology, state, impedanceMs }: Registry, cluster: number): QuantileSketch {
   const sketch = leadSketch();
   for (const agent of topology.members(cluster))
@@ -98,12 +113,12 @@ export function clusterSketch({ topology, state, impedanceMs }: Registry, cluste
   return sketch;
 }
 
-/** Of the leads in a merged sketch, the x at which so large a share is ready if T = now + x. null without leads. */
+/** Returns the time in milliseconds within which `share` of the agents are ready, or null if the sketch is empty. */
 export function feasibleMs(sketch: QuantileSketch, share: number): number | null {
   return sketch.quantile(Math.round(share * 1_000_000));
 }
 
-/** The share that is ready if T = now + x: the feasible-T curve, read the other way. */
+/** Returns the share of the agents that are ready within `leadMs`. This is the inverse of `feasibleMs`. */
 export function feasibleShare(sketch: QuantileSketch, leadMs: number): number {
   let [low, high] = [0, 1_000_000];
   while (low < high) {
@@ -128,7 +143,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     return { ok: false, reason: 'nobody-capable', lacking: registry.lacking(request.needs) };
   if (invited.length === 0) return { ok: false, reason: 'nobody-invited' };
 
-  // First the leads, then T, then everybody's fate. Hot: loops over columns, nothing is made for an agent.
+  // Compute the leads, then T, then each slot's fate. This is a hot path: it uses typed arrays and allocates nothing per agent.
   const slots = invited.length;
   const { state, reverseMs, topology } = registry;
   const { classOf } = topology;
@@ -136,7 +151,8 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   estimator.leadsInto(leadMs, invited, now, units, tau);
   if (!invited.some((agent) => state[agent]! < OFFLINE)) return { ok: false, reason: 'nobody-healthy' };
 
-  // A slot with a standby must be told early enough that the standby can still be told when it stays silent.
+  // A slot with a standby is sent early enough that the standby can still be ready if the first agent does not respond. `chainMs`
+  // is the time for both in sequence.
   const standby = new Int32Array(hedge ? slots : 0).fill(-1);
   const hedgeInMs = new Float32Array(hedge ? slots : 0).fill(Infinity);
   const standbyMs = new Float32Array(hedge ? slots : 0);
@@ -186,33 +202,36 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     let send = treeMs;
     if (!isLate && parks[classOf[agent]!] === 0) send = Math.max(treeMs, untilT - (canHedge ? chainMs[slot]! : lead));
     sendInMs[slot] = send;
-    // Without the time for both the standby cannot wait for the verdict on the first: then there is none.
+    // Hedge only if there is time to wait for the first agent and then run the standby.
     if (canHedge && treeMs + chainMs[slot]! <= untilT) hedgeInMs[slot] = untilT - standbyMs[slot]!;
   }
   if (counts[SEND] === 0 && counts[SUBSTITUTED] === 0) {
     const sketch = leadSketch();
     for (let slot = 0; slot < slots; slot++) if (fate[slot] === LATE_JOIN) sketch.add(Math.ceil(leadMs[slot]!));
     const earliest = Math.ceil(now + treeMs + feasibleMs(sketch, 0.95)! * SKETCH_ERROR);
-    // Whoever is told at once and commits in the window is there all the same.
+    // The plan is still usable if agents that are instructed at once can commit within the window after T.
     if (earliest > at + windowMs) return { ok: false, reason: 'target-too-soon', earliest, share: 0.95 };
   }
   const order = inOrder(sendInMs, Math.max(untilT, treeMs));
   return { ok: true, plan: { now, target: at, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts } };
 }
 
-/** T for everybody but a late joiner: that one commits when it can, and its slot counts as not ready. */
+/** Returns the slot's commit time. That is T, except for a late joiner, which commits when it can and counts as not ready. */
 export function ownTarget(plan: ArrivalPlan, slot: number): number {
   return plan.fate[slot] === LATE_JOIN ? plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]! : plan.target;
 }
 
-/** Who commits when the slot and its standby are both prepared: the same answer everywhere, and no load on one side only. */
+/**
+ * Picks which one commits when an agent and its standby are both prepared. A hash gives the same answer on every host and spreads
+ * the load evenly.
+ */
 export function winnerOf(operation: string, slot: number, agent: number, standby: number): number {
   let hash = slot ^ 0x9e3779b9;
   for (let i = 0; i < operation.length; i++) hash = Math.imul(hash ^ operation.charCodeAt(i), 0x01000193);
   return ((hash ^ (hash >>> 15)) & 1) === 0 ? agent : standby;
 }
 
-/** A standby runs only when the first is late, so its own lateness is a product of two small shares: a lower quantile will do. */
+/** A standby runs only when the first agent is late, so the chance that both are late is small even with a lower quantile. */
 function hedgeTau(tau: number): number {
   return Math.min(tau, 0.95);
 }
@@ -234,17 +253,17 @@ function invitedOf({ registry }: Estimator, { invited, needs }: ArrivalRequest):
   return registry.everybody;
 }
 
-/** By agent; all 0 between two uses. */
+/** Scratch space indexed by agent. Each user resets it to all zeros. */
 let marks = new Uint8Array(0);
 function marksFor(agents: number): Uint8Array {
   if (marks.length < agents) marks = new Uint8Array(agents);
   return marks;
 }
 
-/** Each healthy agent stands by for one slot, or for two where others are down: many late slots at once do not fall on one. */
+/** Assigns standbys. A healthy agent covers one slot, or two if no other is free, so that many late slots do not overload it. */
 function standbysInto(standby: Int32Array, invited: Uint32Array, { registry }: Estimator): void {
   const { state, topology } = registry;
-  const taken = marksFor(registry.size); // how often each stands by
+  const taken = marksFor(registry.size); // the number of slots that each agent covers
   const isFree = (agent: number): boolean => taken[agent] === 0 && state[agent] === ACTIVE;
   const isHalfFree = (agent: number): boolean => taken[agent]! < STANDBY_FOR_MAX && state[agent] === ACTIVE;
   for (let slot = 0; slot < invited.length; slot++) {
@@ -257,8 +276,10 @@ function standbysInto(standby: Int32Array, invited: Uint32Array, { registry }: E
   for (const agent of standby) if (agent !== -1) taken[agent] = 0;
 }
 
-/** Slots by their time of at most `untilMs`, others left out: a counting sort into buckets of 1 ms, because with 10 ms a send is
- *  early by 5 ms for nothing. */
+/**
+ * Returns the slots whose time is at most `untilMs`, ordered by time. It is a counting sort with 1 ms buckets, because 10 ms
+ * buckets would send 5 ms too early on average.
+ */
 export function inOrder(timesMs: Float32Array, untilMs: number): Uint32Array {
   const next = new Int32Array(Math.ceil(untilMs) + 2);
   for (let slot = 0; slot < timesMs.length; slot++) if (timesMs[slot]! <= untilMs) next[timesMs[slot]! | 0]! += 1;

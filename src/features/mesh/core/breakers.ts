@@ -1,13 +1,15 @@
 /**
- * Which parts of the mesh get no new work: a breaker for each cluster and sector and one for the mesh. Owns their thresholds and which
- * report counts where; the machine is the one of `structures`. Who is known to be down was not asked and is not reported: else
- * one dead agent in a hundred would open every cluster in time. Soft: a restart begins with everything closed.
- * Breakers use rates over a sliding window, because plain counts never fall.
+ * Circuit breakers that keep new work away from failing parts of a mesh: one per cluster of agents, one per sector (a group of
+ * clusters) and one for the whole mesh. This file sets their thresholds; the state machine is in `core/structures`.
+ *
+ * The breakers use failure rates over a sliding window, because plain counts never fall. Agents that are known to be down are not
+ * counted, or one dead agent in a hundred would eventually open every cluster. Nothing is stored, so all breakers are closed
+ * after a restart.
  */
 import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
 import type { Topology } from './topology.ts';
 
-/** After 30 s closed again for a few, watched for 60 s; from the second time on it waits 60 s. */
+/** An open breaker admits probes after 30 s and evaluates them for 60 s. If it opens again, it waits 60 s. */
 const WAITS = {
   windowMs: 60_000,
   buckets: 12,
@@ -16,18 +18,18 @@ const WAITS = {
   probeMs: 60_000,
   consecutiveMax: null,
 } as const;
-/** More than 5 of a cluster of 30, more than 50 of a sector of 300, and as shares for any other size. */
+/** The rates correspond to more than 5 failures in a cluster of 30, and more than 50 in a sector of 300. */
 export const CLUSTER: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
 export const SECTOR: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
 
-/** The breaker of the mesh is open while more than a tenth of its sectors are isolated; one alone is no reason, however few there are. */
+/** The mesh's breaker is open while more than a tenth of the sectors are isolated. A single sector never opens it. */
 export function isMeshOpen(openSectors: number, sectors: number): boolean {
   return openSectors > Math.max(1, 0.1 * sectors);
 }
 
 export class Breakers {
   readonly #topology: Topology;
-  /** Made when somebody first fails there: most of 34,000 clusters never need one. */
+  /** Created at the first failure, because most of up to 34,000 clusters never need one. */
   readonly #clusters = new Map<number, CircuitBreaker>();
   readonly #sectors = new Map<number, CircuitBreaker>();
 
@@ -35,8 +37,10 @@ export class Breakers {
     this.#topology = topology;
   }
 
-  /** How the agents of one cluster did in one operation. Successes count first, so that the order of reports decides nothing.
-   *  Returns what it opened: `cluster/31`, `sector/4`. */
+  /**
+   * Records the outcomes of one cluster's agents in one operation. Successes are counted first, so the order of reports does not
+   * matter. Returns the breakers that opened, such as `cluster/31` or `sector/4`.
+   */
   record(cluster: number, done: number, failed: number, now: number): readonly string[] {
     if (done + failed === 0) return [];
     const sector = this.#topology.sectorOf[cluster]!;
@@ -62,7 +66,7 @@ export class Breakers {
     return openOf(this.#clusters, now);
   }
 
-  /** How many members of a cluster may be sent to: all, none, or a few that show whether it is well again. */
+  /** Returns how many agents of a cluster may get work: all, none, or a few that probe whether it has recovered. */
   admitted(cluster: number, now: number): number {
     if (this.#sectors.size === 0 && this.#clusters.size === 0) return Infinity;
     const sector = this.sector(this.#topology.sectorOf[cluster]!, now);
@@ -71,7 +75,7 @@ export class Breakers {
     return own === 'half-open' ? CLUSTER.probes : sector === 'half-open' ? 1 : Infinity;
   }
 
-  /** Who gets new work now: a question for many agents at once. */
+  /** Returns a predicate for whether an agent may get new work. It caches the answer per cluster. */
   routable(now: number): (agent: number) => boolean {
     const { clusterOf } = this.#topology;
     const known = new Map<number, boolean>();
@@ -83,7 +87,7 @@ export class Breakers {
     };
   }
 
-  /** By an operator, or because the failure is seen to spread. */
+  /** Opens a breaker on an operator's request, or because a failure is spreading. */
   trip(level: 'cluster' | 'sector', number: number, now: number): void {
     if (level === 'cluster') breakerOf(this.#clusters, number, CLUSTER, 1)!.trip(now);
     else breakerOf(this.#sectors, number, SECTOR, 1)!.trip(now);
@@ -94,7 +98,7 @@ export class Breakers {
   }
 }
 
-/** True: it was closed, and is not any more. */
+/** Reports the outcomes to a breaker. Returns true if that opened a closed breaker. */
 export function opens(breaker: CircuitBreaker | null, done: number, failed: number, now: number): boolean {
   if (breaker === null) return false;
   const wasClosed = breaker.state(now) === 'closed';
@@ -106,7 +110,7 @@ export function opens(breaker: CircuitBreaker | null, done: number, failed: numb
   return false;
 }
 
-/** null: nothing ever failed there, so there is nothing to count. */
+/** Returns the breaker, creating it at the first failure. Returns null if there has been no failure yet. */
 function breakerOf(of: Map<number, CircuitBreaker>, number: number, rules: BreakerRules, failed: number): CircuitBreaker | null {
   let breaker = of.get(number) ?? null;
   if (breaker === null && failed > 0) of.set(number, (breaker = new CircuitBreaker(rules)));

@@ -1,4 +1,7 @@
-/** Which capabilities each agent offers. Stores the tables `lacks` (by agent) and `excluded` (by class). */
+/**
+ * Tracks which capabilities each agent of a mesh offers, for the coordinator's routing. An agent has those of its class (such as
+ * edge or GPU), minus the exceptions stored in the tables `lacks` (by agent) and `excluded` (by class).
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { CLASSES } from './classes.ts';

@@ -1,10 +1,12 @@
 /**
- * What a leader knows of another clock: how far it is off, and within which bound. Owns one exchange's arithmetic and a filter
- * over the last ones. A bound is a promise: the true offset lies in [offset - bound, offset + bound] while the clock runs within
- * DRIFT_PPM and does not jump. Sources: RFC 5905 (four time stamps), Corbett et al., Spanner, 2012 (bounds, not "sync").
+ * Estimates the offset of a remote clock, with an error bound, from recent timestamp exchanges. The true offset lies in [offset -
+ * bound, offset + bound] as long as the clock drifts by at most `DRIFT_PPM` and does not jump. Sources: RFC 5905 (four
+ * timestamps); Corbett et al., Spanner, 2012 (explicit uncertainty bounds).
  */
 
-/** Of one exchange: sent and received back on our clock, received and answered on theirs; ms. */
+/**
+ * The timestamps of one round trip in milliseconds: `sent` and `returned` on the local clock, the other two on the remote one.
+ */
 export interface Exchange {
   readonly sent: number;
   readonly received: number;
@@ -13,18 +15,18 @@ export interface Exchange {
 }
 
 export interface ClockEstimate {
-  /** Their clock minus ours. */
+  /** The remote clock minus the local one. */
   readonly offsetMs: number;
   readonly boundMs: number;
 }
 
 export type Heard = 'kept' | 'jumped' | 'impossible';
 
-export const DRIFT_PPM = 200; // an uncompensated crystal; a disciplined clock claims its own, smaller bound
-const KEPT = 8; // exchanges: at one in 5 s, 40 s, over which drift adds 8 us
-/** No clock of software is read more exactly; who claims a bound of 0 gets this. */
+export const DRIFT_PPM = 200; // an uncompensated crystal; a disciplined clock claims a smaller bound itself
+const KEPT = 8; // recent exchanges: 40 s of history at one every 5 s
+/** The smallest bound, since software cannot read a clock more precisely. It also applies to a claimed bound of 0. */
 export const BOUND_MIN_MS = 0.05;
-/** A sample of a one-way delay counts only when the bound of the clock is at most a quarter of it. */
+/** A one-way delay sample is used only if the clock's error bound is at most a quarter of it. */
 const ONE_WAY_BOUND_SHARE = 0.25;
 
 interface Sample {
@@ -36,7 +38,10 @@ interface Sample {
 export class ClockBound {
   #samples: Sample[] = [];
 
-  /** `jumped`: no steady clock explains this and what was kept; from now on only this one counts. */
+  /**
+   * Adds an exchange. Returns `jumped` if it contradicts the earlier samples, which are then discarded, and `impossible` if its
+   * timestamps are inconsistent.
+   */
   hear(exchange: Exchange): Heard {
     const trip = exchange.returned - exchange.sent - (exchange.answered - exchange.received);
     if (!(trip >= 0) || !(exchange.answered >= exchange.received) || trip === Infinity) return 'impossible';
@@ -52,7 +57,7 @@ export class ClockBound {
     return 'kept';
   }
 
-  /** From the exchange that bounds it best now: the shortest round trip, aged by drift. null before the first. */
+  /** Returns the estimate with the tightest bound at `now` (half the round trip plus drift since), or null without samples. */
   at(now: number): ClockEstimate | null {
     let best: ClockEstimate | null = null;
     for (const { at, offsetMs, halfTripMs } of this.#samples) {
@@ -62,7 +67,7 @@ export class ClockBound {
     return best;
   }
 
-  /** What an agent says of its own clock is taken when it is better and nothing measured speaks against it. */
+  /** Like `at`, but prefers the bound that the remote side claims if it is tighter and the measurements do not contradict it. */
   withClaim(claimedMs: number, now: number): ClockEstimate | null {
     const measured = this.at(now);
     if (measured === null || !(claimedMs >= 0) || claimedMs >= measured.boundMs) return measured;
@@ -71,7 +76,7 @@ export class ClockBound {
   }
 }
 
-/** How long a message took one way: both time stamps, on two clocks. null: the clocks are not known well enough to say. */
+/** Returns a message's one-way delay from a local send time and a remote receive time, or null if the offset is too uncertain. */
 export function oneWayMs(sent: number, received: number, clock: ClockEstimate): number | null {
   const delay = received - clock.offsetMs - sent;
   return delay > 0 && clock.boundMs <= ONE_WAY_BOUND_SHARE * delay ? delay : null;
