@@ -1,10 +1,14 @@
 /**
- * Operations from what was asked to the result: phases one after another, T for each, what the coordinators count, GO, SLIDE or ABORT before T,
- * and the verdict. Owns the runs under way. It talks to coordinators only, so an operation costs it the same whatever the number of
- * agents. The orchestrator conducts the whole mesh, a coordinator its own sectors when the orchestrator is away.
- * Durable: `run`, from the answer to its asker until the result is said; one that a restart cut off is said to be ABORTED.
+ * Drives mesh operations from request to result. An operation has one or more phases, and in each the agents commit at a target
+ * time T. For each phase the conductor chooses T, instructs the regional coordinators, adds up the counts that they report
+ * (tallies), and decides before T to go ahead (GO), postpone T (SLIDE) or ABORT. It talks only to coordinators, so its cost does
+ * not depend on the number of agents.
  *
- *   begin ─▶ allowed? ─▶ T chosen ─▶ instruct ─▶ (silent coordinator: its neighbour) ─▶ T - tree: GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
+ * The root actor (the orchestrator) conducts the whole mesh. While the root is unreachable, a coordinator conducts its own
+ * sectors. The table `run` holds each operation in progress; one that a restart interrupted is reported as ABORTED. `treeMs` is
+ * the time that a message takes down the coordination tree, and a "lead" is the time that an agent needs to be ready.
+ *
+ *   begin ─▶ admit ─▶ choose T ─▶ instruct ─▶ fail over ─▶ GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -17,30 +21,34 @@ import type { Places } from './places.ts';
 import { decideBeforeT, type QuorumRule, trinaryQuorum } from './quorum.ts';
 import { decisionMs, isTwoPhase, REPORT_MS, sumOfOutcomes } from './two-phase.ts';
 
-/** Under way at a time; more are answered at once that they have to wait their turn. */
+/** The most operations in progress at once. Further ones are queued. */
 export const RUNS_MAX = 64;
-/** Of tasks for one agent, which may take minutes each and keep nobody else waiting. A coordinator has 150 KB for each. */
+/**
+ * The separate limit for single-agent tasks, which may take minutes but delay no other agent. Each costs a coordinator 150 KB.
+ */
 const TASKS_MAX = 256;
 const WAITING_MAX = 256;
-/** A second new T would cost the root more than its 256 bytes. */
+/** T is postponed at most once, because a second time would exceed the root's traffic budget of 256 bytes. */
 const SLIDES_MAX = 1;
-/** Of one that waits. */
+/** The default cost of one late agent, relative to the cost of one that is ready early and waits. */
 const LATE_COST = 32;
-/** Between the last count that is looked at and T, beside the tree: one tally and a turn of a host. */
+/** Milliseconds by which the decision precedes T in addition to `treeMs`: enough for one tally and one turn of a host. */
 const DECIDE_EARLY = 15;
 const ANSWERS_MAX = 32;
+/** The most extra time that is granted because the conductor's own timer fired late. */
 const EXCUSED_MS_MAX = 2_000;
-/** The levels of a wave have a second or two: on a busy machine T is later than that, and nobody is late for it. */
+/** The least upper limit for an automatic T. The phases of a wave have timeouts of 1 or 2 s, which a busy machine cannot meet. */
 const LEVEL_MS_MAX = 5_000;
+/** The factor by which `#lateMs` decays at each timer. */
 const LATE_KEPT = 0.8;
-/** What a coordinator takes to plan and tell one agent more, where they are so many that T has to wait for it. */
+/** A coordinator's time to plan and instruct each agent beyond the first `PLANNED_AT_ONCE`. It is added to T. */
 const PLANNING_MS = 0.003;
 const PLANNED_AT_ONCE = 10_000;
-/** So long a coordinator may take until it counts somebody, where T is far enough. */
+/** The longest wait for a coordinator's first tally when T is far away. */
 const HEARD_MS_MAX = 500;
-/** With a given T, the decision to commit is made no earlier than this before its last instant. */
+/** With a given T, the decision to commit is made at most this long before its deadline. */
 const DECIDE_WITHIN_MS = 1_000;
-/** With an automatic T, the least that the slowest prepares are waited for after the quorum. */
+/** With an automatic T, the minimum time to wait for the slowest prepares once the quorum is reached. */
 const PREPARE_GRACE_MS = 1_000;
 const DECISION_SLACK_MS_MAX = 2_000;
 
@@ -50,38 +58,42 @@ interface PhaseRule {
   readonly needs: mesh.Begin['needs'];
   readonly minimum: number;
   readonly quorum: mesh.Begin['quorum'];
-  /** How far from T a commit may be. */
+  /** How far from T a commit may be and still count. */
   readonly windowMs: number;
-  /** From the beginning of the phase to the last instant at which a commit counts. */
+  /** The time from the start of the phase to the last instant at which a commit counts. */
   readonly timeoutMs: number;
 }
 
 interface Strategy {
   readonly phases: readonly PhaseRule[];
-  /** A phase that fails ends it with this; null: noted, and on to the next. */
+  /** By phase: the operation's status if that phase fails, or null to record the failure and continue. */
   readonly failsAs: readonly ('FAILED_AT_SECTOR' | 'PARTIAL' | null)[];
   readonly endsAs: 'SUCCESS' | 'COMPLETE';
 }
 
+/** The state of the phase in progress. */
 interface Current {
   readonly id: string;
   readonly rule: PhaseRule;
   readonly began: Millis;
   readonly order: mesh.Instruct;
-  /** By whose sectors, and who speaks for them. */
+  /** The latest tallies, keyed by `<region>/<reporting coordinator>`. The two differ after a failover. */
   readonly tallies: Map<string, mesh.Tally>;
-  /** Whose tallies are waited for. */
+  /** The instruction for each region whose tally is expected. */
   readonly asked: Map<number, mesh.Instruct>;
   epoch: number;
   target: Millis;
-  /** When T was moved last: until everybody can have answered, a tally for the old one says nothing. */
+  /** When T last changed. A tally for the old T is expected until one round trip has passed. */
   turnedAt: Millis;
   slides: number;
-  /** `vote` and `await` are for operations with a `timing`, which follow the tallies instead of a prediction. */
+  /**
+   * `hear` waits for the first tallies, `decide` for the decision time and `gather` for the commits. Operations with a `timing`
+   * follow the tallies instead of a prediction, and use `vote` (prepares) and `await` (commits).
+   */
   stage: 'hear' | 'decide' | 'gather' | 'vote' | 'await';
-  /** When it wanted to be called next. */
+  /** The time for which the timer is set. */
   wakes: Millis;
-  /** When the last answers are looked at; later than that once at most. */
+  /** When the final tallies are evaluated. `isExcused` is set once the single extension for a late timer has been used. */
   due: Millis;
   isExcused: boolean;
   forecast: number;
@@ -95,32 +107,32 @@ interface Run {
   readonly strategy: Strategy;
   readonly phases: mesh.Phase[];
   readonly answers: Map<string, { count: number; example: number }>;
-  /** Of phases that were no success: what to do about each. */
+  /** Advice for the user on each phase that failed. */
   readonly advice: string[];
   current: Current | null;
-  /** Of a pipeline: what the stage before said. */
+  /** In a pipeline, the previous stage's answer. */
   carried: string | null;
 }
 
-/** What a conductor is told by whoever keeps an eye on the mesh. */
+/** What the conductor needs to know about the mesh. The actor that owns the conductor provides it. */
 export interface View {
   readonly places: Places;
-  /** Its own number as a coordinator; -1: it is none. What it says to itself is never lost. */
+  /** The owner's coordinator number, or -1 if it is not a coordinator. Messages to itself are never lost. */
   readonly own: number;
-  /** Coordinators that it conducts, those alive first; the others are asked for nothing. */
+  /** The coordinators that it conducts. Only those in `alive` are instructed. */
   regions(now: Millis): { readonly alive: readonly number[]; readonly silent: readonly number[] };
   mode(): Mode;
   isFrozen(target: string): boolean;
-  /** Sectors that are isolated, where they are so many that nothing new begins anywhere; else 0. */
+  /** The number of isolated sectors if they have opened the mesh's circuit breaker, otherwise 0. */
   isolated(): number;
   healthySectors(now: Millis): readonly number[];
-  /** The lead that a share of the agents of these classes, or of these sectors, does not exceed, ms; null: nobody measured one yet. */
+  /** The lead in milliseconds that `share` of the agents in these classes or sectors stay within, or null if none is measured. */
   leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null;
-  /** The coordinator whose agent is the best for it; -1: nobody is known to have it. */
+  /** The coordinator that has the best agent for the capability, or -1 if no agent is known to have it. */
   best(capability: string): number;
-  /** The clock of a coordinator minus ours. */
+  /** The coordinator's clock minus the local one. */
   offsetMs(region: number, now: Millis): number;
-  /** The whole answer of a pipeline stage, where tallies carry only stand-ins; null: too large to pass on. */
+  /** Returns a pipeline stage's full answer if tallies carry only placeholders, or null if it is too large to pass on. */
   readonly stageAnswer?: ((phase: string) => string | null) | undefined;
 }
 
@@ -129,9 +141,9 @@ export class Conductor {
   readonly #runs = new Map<string, Run>();
   readonly #waiting: { readonly begin: mesh.Begin; readonly asker: string; readonly until: Millis }[] = [];
   lastCascadeAt: Millis | null = null;
-  /** By how much it was called late, the worst of the last times: the next T waits for a busy machine. */
+  /** A decaying maximum of how late timers fired. It is added to the next T, to allow for a busy machine. */
   #lateMs = 0;
-  /** Since the start. */
+  /** Operations finished since the actor started. */
   readonly counts: { done: number; failed: number } = { done: 0, failed: 0 };
 
   constructor(view: View) {
@@ -159,7 +171,10 @@ export class Conductor {
   }
   readonly #cutOff = new Map<string, { readonly operation: string; readonly asker: string }>();
 
-  /** `until`: it is refused if it could not begin by then. */
+  /**
+   * Starts, queues or rejects an operation. The result is sent to the caller's address. A queued operation is rejected at
+   * `until`.
+   */
   begin(begin: mesh.Begin, asker: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
     const { operation } = begin;
     if (this.#isUnderWay(operation))
@@ -198,9 +213,9 @@ export class Conductor {
     return this.#runs.has(operation) || this.#waiting.some((each) => each.begin.operation === operation);
   }
 
-  /** The mesh is better, or there is room: those that wait are looked at again, in their order. */
+  /** Retries the queued operations in order. Call it when the mesh's mode improves or capacity frees up. */
   takeUp(now: Millis, out: Effects): void {
-    // Somebody was told to wait: a mesh that got worse is no reason to take that back.
+    // Queued operations stay queued if the mesh has become less healthy; they are not rejected.
     if (this.#view.isFrozen('mesh') || this.#view.regions(now).alive.length === 0) return;
     for (const waiting of this.#waiting.splice(0))
       if (this.#refusal(waiting.begin, now) === null || this.#view.mode() === 'FULL')
@@ -208,11 +223,11 @@ export class Conductor {
       else this.#waiting.push(waiting);
   }
 
-  /** Its asker does not wait longer: begun after that, nobody would know of it. */
+  /** Rejects a queued operation whose caller has stopped waiting, since it would otherwise run unobserved. */
   #giveUp(operation: string, out: Effects): void {
     const at = this.#waiting.findIndex(({ begin }) => begin.operation === operation);
     const [given] = at === -1 ? [] : this.#waiting.splice(at, 1);
-    if (given === undefined) return; // it began
+    if (given === undefined) return; // it has already started
     const mode = this.#view.mode();
     const { scatterMax } = RESTRICTIONS[mode];
     const isLarge = sizeOf(given.begin.where ?? {}, given.begin, this.#view.places) > scatterMax;
@@ -234,7 +249,8 @@ export class Conductor {
     const known = current.tallies.get(key);
     if (known !== undefined && known.sequence >= tally.sequence) return;
     const offset = this.#on(tally.by, 0, now);
-    // It missed that T was moved: what is committed for the old one does not count. Perhaps it can still be told.
+    // A tally with an old epoch means that the coordinator missed a change of T, so its commits do not count. Resend the change
+    // if there is still time.
     const isOld = tally.epoch < current.epoch;
     if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs)
       this.#turn(current, 'SLIDE', now, out);
@@ -244,13 +260,13 @@ export class Conductor {
     if (run.begin.timing !== undefined) return this.#follow(run, current, now, out);
     const sum = sumOf(current);
     const { invited, abstained } = sum;
-    // Before T nobody has committed; but where nobody will, nobody waits for it.
+    // End the phase early if every agent is accounted for. Before T, that is only the case if all have abstained.
     const isAll =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
     if (isAll && [...current.asked.keys()].every((region) => heardOf(current, region))) this.#endPhase(run, current, now, out);
   }
 
-  /** `run/<id>`, `cut/<id>` and `wait/<id>`. */
+  /** Handles the timers `run/<id>` (a phase), `cut/<id>` (interrupted by a restart) and `wait/<id>` (queue timeout). */
   timer(key: string, now: Millis, out: Effects): void {
     const id = key.slice(key.indexOf('/') + 1);
     if (key.startsWith('wait/')) return this.#giveUp(id, out);
@@ -264,7 +280,8 @@ export class Conductor {
     const run = this.#runs.get(id);
     if (run?.current === null || run === undefined) return;
     const { current } = run;
-    this.#lateMs = Math.max(Math.min(now - current.wakes, EXCUSED_MS_MAX), Math.floor(LATE_KEPT * this.#lateMs)); // whole: T is recorded
+    // An integer, because T is stored.
+    this.#lateMs = Math.max(Math.min(now - current.wakes, EXCUSED_MS_MAX), Math.floor(LATE_KEPT * this.#lateMs));
     switch (current.stage) {
       case 'vote':
       case 'await':
@@ -274,18 +291,18 @@ export class Conductor {
       case 'decide':
         return this.#decide(run, current, now, out);
       case 'gather': {
-        // A coordinator that misses some asks its hosts again, and says until when.
+        // A coordinator with missing reports asks its hosts again and extends `heard_at`, so wait until then.
         const heardAt = sumOf(current).heardAt + 2 * this.#view.places.treeMs;
         if (heardAt > current.due && now < heardAt) {
           current.due = heardAt;
           return this.#wake(run, current, heardAt, out);
         }
         if (quorumOf(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
-        // Whoever is parked commits, and a busy machine says so late: for that there is time until the phase is over.
+        // Prepared agents do commit, but a busy machine reports it late. Wait for those reports until the phase times out.
         const until = current.began + current.rule.timeoutMs;
         if (sumOf(current).unheard > 0 && now < until)
           return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
-        // The last answers may still be in the inbox of whoever looks late: before it is too few, once more.
+        // If this timer was late, the last tallies may still be in the inbox. Wait once more before declaring too few commits.
         if (current.isExcused || now >= until) return this.#endPhase(run, current, now, out);
         current.isExcused = true;
         const patience = Math.max(now - current.due, 2 * this.#view.places.treeMs);
@@ -294,9 +311,9 @@ export class Conductor {
     }
   }
 
-  // ---- before it begins ---------------------------------------------------------------------------------------------
+  // ---- admission ----------------------------------------------------------------------------------------------------
 
-  /** null: go ahead. */
+  /** Returns why the operation is rejected, `'waits'` if it must be queued, or null if it may start. */
   #refusal(begin: mesh.Begin, now: Millis): string | null {
     const { target, where = {}, priority = 1, approved_by: approvedBy = null, window_ms: windowMs } = begin;
     if (this.#view.isFrozen('mesh'))
@@ -328,7 +345,7 @@ export class Conductor {
     return allowed.waits ? 'waits' : allowed.why;
   }
 
-  /** What no class of agents was ever made for. */
+  /** Returns an error if the operation needs a capability that no agent class has, otherwise null. */
   #unknownIn({ needs = [], stages = [] }: mesh.Begin): string | null {
     const known = new Set(this.#view.places.skills.flatMap((each) => each.map(({ capability }) => capability)));
     const unknown = [...needs, ...stages.flat()].find(({ capability }) => !known.has(capability));
@@ -414,12 +431,15 @@ export class Conductor {
       current.due = timing === 'decided' ? lastDecision : now + (timing === 'at-once' ? windowMs : rule.timeoutMs);
       return this.#wake(run, current, Math.max(now + 1, current.due - DECIDE_WITHIN_MS), out);
     }
-    // Who has not counted anything by then is taken for lost; with a T too near for that there is nothing to be done about it.
+    // A coordinator that has sent no tally by then is presumed lost. If T is closer than that, there is no time to fail over.
     const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, HEARD_MS_MAX)) + this.#planningMs(where, begin);
     this.#wake(run, current, Math.min(now + Math.floor(patience), this.#decideAt(current)), out);
   }
 
-  /** Whom to instruct, and for how many of a sample: all of it goes where the best one is, larger ones are spread. */
+  /**
+   * Maps each coordinator to instruct to its share of the sample, or to null if there is no sample. A sample of one goes to the
+   * coordinator with the best agent, and larger ones are spread evenly.
+   */
   #samples({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
     const { sample } = where;
     if (sample === undefined) return new Map(alive.map((region) => [region, null]));
@@ -430,7 +450,7 @@ export class Conductor {
     return new Map(concerned.flatMap((region, i) => (count(i) === 0 ? [] : [[region, count(i)] as const])));
   }
 
-  /** Of these coordinators the ones who have somebody that is meant. */
+  /** Returns the live coordinators that have a targeted agent, or all of them if none does. */
   #concerned({ sectors, clusters = [], agents = [] }: mesh.Where, alive: readonly number[]): readonly number[] {
     const { places } = this.#view;
     const { clusterOf, sectorOf } = places.topology;
@@ -446,23 +466,26 @@ export class Conductor {
         contract: mesh.InstructIntent,
         data: { ...order, target: this.#on(region, order.target, now) },
         audience: layout.regions[region]!,
-        subject: '', // the operation is in what is said
+        subject: '', // the operation id is in the data
         priority: Math.max(2, order.priority) as 2 | 3,
       });
   }
 
-  /** An instant of ours on the clock of a coordinator. */
+  /** Converts a local time to a coordinator's clock. */
   #on(region: number, at: Millis, now: Millis): Millis {
     return Math.round(at + this.#view.offsetMs(region, now));
   }
 
-  /** First T at which the wanted share fits, with the time that the decision takes; more than 99 % need time for their standbys too. */
+  /**
+   * Returns the earliest T that the required share of agents can meet, including the time to decide. A share above 99 % also
+   * needs time for standbys.
+   */
   #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
     const { where } = rule;
-    const isPatient = rule.windowMs >= PATIENT_WINDOW_MS; // what is ready later counts too
+    const isPatient = rule.windowMs >= PATIENT_WINDOW_MS; // agents that are ready after T count too
     const share = (begin.share ?? (isPatient ? PATIENT_SHARE : rule.minimum)) / 1_000;
     const classes = CLASSES.flatMap((each, i) => ((where.classes?.includes(each) ?? i !== HUMAN) ? [i] : []));
-    // Leads hold as often as their quantile says: what has to be ready in the end is less than what fits.
+    // Some agents exceed their predicted lead, so plan for a larger share than is required.
     const sectors = where.classes === undefined ? where.sectors : undefined;
     const measured = this.#view.leadMs(classes, sectors, Math.min(share + 0.6 * (1 - share), 0.999));
     const heavier = (each: number): number => PRIOR_SERVICE_MS[each]! * PRIOR_UNIT_SHARE[each]! * unitsOf(begin)[each]!;
@@ -482,10 +505,13 @@ export class Conductor {
     return target - this.#view.places.treeMs - DECIDE_EARLY;
   }
 
-  /** Whoever said nothing so far is taken for lost: the second parents of its clusters do its part. An agent that hears twice acts once. */
+  /**
+   * Fails over from coordinators that have sent no tally: the backup coordinators of their clusters take their part. An agent
+   * that is instructed twice acts only once.
+   */
   #hear(run: Run, current: Current, now: Millis, out: Effects): void {
     const silent = [...current.asked].filter(([region]) => !heardOf(current, region));
-    // Nobody else can do it, or all are silent: what was said may be lost, and whoever heard it does nothing twice.
+    // If all are silent, or the part cannot be handed over, the instruction may have been lost. Resending it is idempotent.
     if (silent.length === current.asked.size || current.order.where.sample !== undefined)
       for (const [region, order] of silent) {
         if (region !== this.#view.own) this.#instruct([region], order, now, out);
@@ -512,13 +538,13 @@ export class Conductor {
 
   #decide(run: Run, current: Current, now: Millis, out: Effects): void {
     const sum = sumOf(current);
-    // Who was not ready yet is counted on as often as its lead was promised to hold.
+    // Expect each pending agent to be ready with the probability `tau` that its lead was planned for.
     current.forecast = Math.round(sum.ready + (current.order.tau / 1_000) * sum.transit);
     const { treeMs } = this.#view.places;
-    // A T that somebody gave stays, and so does one that nobody waits for.
+    // T is not postponed if the caller set it, or if the window is so wide that late agents count anyway.
     const slidesMax = run.begin.target === undefined && current.rule.windowMs < PATIENT_WINDOW_MS ? SLIDES_MAX : 0;
     const verdict = decideBeforeT(
-      { ...sum, transit: sum.transit + sum.late }, // who is late for this T is on the way as well
+      { ...sum, transit: sum.transit + sum.late }, // agents that are too late for this T could meet a later one
       {
         now,
         target: current.target,
@@ -530,7 +556,7 @@ export class Conductor {
       },
       ruleOf(current.rule, sum.invited),
     );
-    // Not enough to be sure, and no time left: what is ready goes ahead and is counted. Only conflicts stop it.
+    // Without a certain quorum or time to postpone, the ready agents go ahead and are counted. Only conflicts abort the phase.
     const { decision } = verdict;
     if (decision === 'ABORT' && verdict.quorum.decision === 'RESOLVE_CONFLICTS') {
       current.aborted = verdict.why;
@@ -550,7 +576,7 @@ export class Conductor {
     this.#wake(run, current, current.due, out);
   }
 
-  /** Moves an operation with a `timing` on, after each tally and when it is due. */
+  /** Advances an operation that has a `timing`. Called after each tally and when its timer fires. */
   #follow(run: Run, current: Current, now: Millis, out: Effects): void {
     const sum = sumOf(current);
     const isCounted = [...current.asked.keys()].every((region) => heardOf(current, region));
@@ -570,7 +596,7 @@ export class Conductor {
     if (now < current.due && !(isCounted && (open <= 0 || isHopeless))) return this.#wake(run, current, current.due, out);
     const quorum = quorumOf(current);
     if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
-    // Nobody needs the remaining answers to a question. Other work goes on until its deadline.
+    // The remaining answers to a question are not needed, so abort them. Other work continues until its deadline.
     if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#turn(current, 'ABORT', now, out);
     current.forecast = sum.committed;
     this.#endPhase(run, current, now, out);
@@ -596,7 +622,7 @@ export class Conductor {
     this.#follow(run, current, now, out);
   }
 
-  /** From the decision to an automatic T. A wide window asks for tolerance, so it also gives the decision more time. */
+  /** The time from the decision to an automatic T. A wide window signals tolerance, so it also gives the decision more time. */
   #decisionLead({ windowMs }: PhaseRule): number {
     return decisionMs(this.#view.places.treeMs) + 2 * this.#lateMs + Math.min(windowMs, DECISION_SLACK_MS_MAX);
   }
@@ -621,7 +647,7 @@ export class Conductor {
     const { invited, ready, conflict, transit, late, abstained, committed, extra } = counted;
     const sum = { invited, ready, conflict, transit, late, abstained, committed, extra };
     const quorum = quorumOf(current);
-    // Not every place has agents of every class.
+    // A per-class phase without agents succeeds, because not every target has agents of every class.
     const isEmpty = invited === 0 && strategy.endsAs === 'COMPLETE';
     const status = isEmpty
       ? 'SUCCESS'
@@ -642,7 +668,7 @@ export class Conductor {
       ...(outcomes === null ? {} : { outcomes }),
       why: [current.aborted || (status === 'SUCCESS' ? '' : quorum.reason), ...whys].filter((each) => each !== '').join('; '),
     });
-    // A pipeline says what its last stage said.
+    // A pipeline reports only the answer of its last stage.
     if (begin.strategy === 'pipeline' && answers.length > 0) run.answers.clear();
     for (const { answer, count, example } of answers) {
       const known = run.answers.get(answer);
@@ -656,9 +682,9 @@ export class Conductor {
       if (run.carried === null) return this.#finish(run, 'PARTIAL', why, quorum, now, out);
     }
     if (status !== 'SUCCESS') {
-      // What is known to be the cause says more than what the counts suggest.
+      // Prefer the causes that coordinators reported to advice inferred from the counts.
       const known = outside > abstained ? [] : whys;
-      const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // nobody else can have done it
+      const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // only conflicts cause an abort
       const advice =
         outcomes === null
           ? known.join('; ') || adviceOn(decision, { ...sum, unheard, outside }, current)
@@ -715,7 +741,7 @@ export class Conductor {
         }))
         .toSorted((a, b) => b.count - a.count),
     };
-    // Somebody who took the id of a running one is answered; its own result is still to come.
+    // If this rejects a duplicate id, keep the records: they belong to the operation that is still running.
     if (!this.#isUnderWay(operation)) {
       out.put('run', operation, null);
       out.put('result', operation, data);
@@ -733,15 +759,16 @@ interface Said {
   readonly answers?: Iterable<readonly [string, { readonly count: number; readonly example: number }]>;
 }
 
-/** Half of the window around T where nobody says otherwise. */
+/** The default half-width of the commit window around T. */
 export const WINDOW_MS = 50;
-/** Where somebody waits for answers and not for an instant. */
+/** The window of a gather, where the caller needs the answers rather than an exact instant. */
 const ANSWER_WINDOW_MS = 500;
-/** Where one agent has a task: it takes as long as it takes. */
+/** The window of a single-agent task, which needs time to finish its work. */
 const TASK_WINDOW_MS = 25_000;
+/** With a very wide window, T is chosen so that this share of the agents is ready, in thousandths. */
 const PATIENT_SHARE = 900;
 
-/** Who is invited in which order, and what a phase that fails means. */
+/** Returns the phases of an operation's strategy: which agents each invites, and what its failure means. */
 export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
   const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
   const phase = (name: string, more: mesh.Where, least: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
@@ -754,7 +781,8 @@ export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Be
     minimum: minimum ?? least,
     quorum: begin.quorum,
     windowMs: window ?? windowMs,
-    timeoutMs: timeout ?? timeoutMs + Math.max(0, (window ?? 0) - windowMs), // a wider window leaves as much time until T
+    // Extended so that a wider window leaves the same time until T.
+    timeoutMs: timeout ?? timeoutMs + Math.max(0, (window ?? 0) - windowMs),
   });
   switch (begin.strategy) {
     case 'gather':
@@ -799,7 +827,7 @@ export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Be
   }
 }
 
-/** What would be left out of an operation by its strategy, in words; null: nothing. */
+/** Returns an error if the request has an option that its strategy would ignore, otherwise null. */
 function senselessIn(begin: mesh.Begin): string | null {
   const { strategy, where = {}, needs, stages, target } = begin;
   if (strategy === 'pipeline' && stages === undefined) return 'a pipeline needs `stages`: one capability per stage, in order';
@@ -814,7 +842,7 @@ function senselessIn(begin: mesh.Begin): string | null {
   return null;
 }
 
-/** For one agent at a time. */
+/** Whether the operation runs on one agent at a time. */
 function isTask({ strategy }: Pick<mesh.Begin, 'strategy'>): boolean {
   return strategy === 'direct' || strategy === 'pipeline';
 }
@@ -831,7 +859,7 @@ function shareOf({ minimum, quorum }: PhaseRule, invited: number): number {
 
 function ruleOf(rule: PhaseRule, invited: number): QuorumRule {
   if (rule.quorum === undefined) return { readyMin: rule.minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
-  const readyMin = (neededOf(rule, invited) - 0.5) / Math.max(1, invited); // half an agent, against rounding
+  const readyMin = (neededOf(rule, invited) - 0.5) / Math.max(1, invited); // minus half an agent, to absorb rounding errors
   return { readyMin, conflictMax: Math.max(0, 1 - readyMin), transitMax: 1 };
 }
 
@@ -840,7 +868,7 @@ function outcomeText({ committed, missed, failed, unknown }: mesh.Outcomes, outs
   return `${committed} agents committed (${late}), ${missed} missed it, ${failed} failed and ${unknown} did not report; check before you retry`;
 }
 
-/** About how many agents that is: for what a mode allows. */
+/** Estimates how many agents the operation addresses, for the limits of the mesh's mode. */
 function sizeOf(where: mesh.Where, begin: mesh.Begin, { topology }: Places): number {
   const { agentsPerCluster, clustersPerSector, sectors } = topology.shape;
   let size = topology.agents;
@@ -859,10 +887,10 @@ function sizeOf(where: mesh.Where, begin: mesh.Begin, { topology }: Places): num
   return isTask(begin) ? Math.min(size, Math.max(1, where.agents?.length ?? 1)) : size;
 }
 
-/** At the end: who committed, over all who were invited. */
+/** Evaluates the final quorum: the agents that committed, out of all that were invited. */
 function quorumOf(current: Current): ReturnType<typeof trinaryQuorum> {
   const { invited, committed, conflict, late, abstained } = sumOf(current);
-  // A late joiner may have made it after all.
+  // Clamp at zero, because an agent that was planned as late may have committed after all.
   const transit = Math.max(0, invited - committed - conflict - late - abstained);
   const tally = { invited, ready: committed, conflict: Math.min(conflict, invited - committed), transit };
   return trinaryQuorum(tally, ruleOf(current.rule, invited));
@@ -891,7 +919,7 @@ function sumOf({ tallies }: Current): Sum {
   let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
   const whys = new Set<string>();
   const answers: mesh.Tally['answers'] & {} = [];
-  /** Of those who stand in for a coordinator. */
+  /** By region: the totals of the coordinators that took over its clusters. */
   const others = new Map<number, { invited: number; reached: number }>();
   const reachedBy = ({ ready, committed }: mesh.Tally): number => ready + committed;
   for (const tally of tallies.values()) {
@@ -900,7 +928,7 @@ function sumOf({ tallies }: Current): Sum {
     others.set(tally.coordinator, { invited: invited + tally.invited, reached: reached + reachedBy(tally) });
   }
   for (const tally of tallies.values()) {
-    // A coordinator that was taken for lost and is not speaks for itself, unless those who stand in for it reached more.
+    // If a coordinator that was presumed lost reports after all, use its own tally unless its substitutes reached more agents.
     const own = tallies.get(`${tally.coordinator}/${tally.coordinator}`);
     const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
     const isOwn = own !== undefined && reachedBy(own) >= reached;

@@ -1,6 +1,7 @@
 /**
- * Detects agents whose context differs from their peers', and resolves or escalates each conflict according to its type.
- * Stores the tables `conflict` and `settled`.
+ * The part of a mesh coordinator that handles conflicts. It detects agents whose context (a hash of the broadcasts that they
+ * received) differs from their peers', and resolves or escalates each conflict according to its type. Stores the tables
+ * `conflict` and `settled`.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -181,7 +182,7 @@ export class ConflictHandler {
     }
   }
 
-  /** Excludes people, who receive no broadcasts. */
+  /** Returns the majority context of a cluster. People are excluded, because they receive no broadcasts. */
   #majority(cluster: number): Majority {
     const { topology } = this.#region.places;
     const isPeer = (each: number): boolean => this.#region.registry.state[each]! < OFFLINE && topology.classOf[each] !== HUMAN;

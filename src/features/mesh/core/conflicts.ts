@@ -1,7 +1,7 @@
 /**
- * Conflicts are information: what an agent heard and could not fit into what it knows. Owns their log, which only grows, how urgent each is,
- * who must hear of it, and what is done about it. It answers with steps as data; the coordinator takes them.
- * Durable: `conflict` (never changed), `settled` (how it ended, one for each).
+ * The append-only log of a mesh coordinator's conflicts. A conflict is a mismatch between what an agent received and what it
+ * already knows. This file assigns priorities and deadlines and answers queries; `conflict-handler.ts` acts on the conflicts. The
+ * table `conflict` holds the immutable records, and `settled` holds one resolution for each.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
@@ -13,7 +13,7 @@ export interface ConflictRecord extends Omit<mesh.Conflict, 'capability'> {
   readonly at: Millis;
   readonly operation: string;
   readonly priority: number;
-  /** 0: when there is time. */
+  /** The deadline, or 0 for none. */
   readonly resolveBy: Millis;
   readonly capability: string | null;
 }
@@ -21,12 +21,12 @@ export interface ConflictRecord extends Omit<mesh.Conflict, 'capability'> {
 export interface Settled {
   readonly id: string;
   readonly at: Millis;
-  /** A strategy, or the name of a person. */
+  /** The resolution strategy, or the name of the person who resolved it. */
   readonly by: string;
   readonly how: string;
 }
 
-/** What is done about a conflict of each type, in the words of the log. */
+/** The resolution strategy for each type of conflict, as it is named in the log. */
 export const STRATEGY: Readonly<Record<ConflictType, string>> = {
   CONTEXT_DIVERGENCE: 'branch-and-reconcile',
   DATA_CONTRADICTION: 'provenance-trace',
@@ -35,14 +35,15 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
   HASH_MISMATCH: 'integrity-reload',
 };
 
+/** A divergence whose `extent` exceeds `DEEP`, or a contradiction whose `extent` exceeds `MANY`, gets a higher priority. */
 const DEEP = 10;
 const MANY = 100;
-/** By priority: when there is time, 1 h, 10 min, 1 min, at once. */
+/** The time allowed for a resolution, by priority: no deadline, 1 h, 10 min, 1 min, immediately. */
 const RESOLVE_WITHIN: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
 const CRITICAL = 4;
 const PAGE_MAX = 200;
 
-/** 0 background .. 4 critical. */
+/** Returns a priority from 0 (background) to 4 (critical). */
 export function priorityOf(type: ConflictType, extent: number): number {
   switch (type) {
     case 'CONTEXT_DIVERGENCE':
@@ -63,23 +64,23 @@ export interface ConflictQuery {
   readonly agent?: number;
   readonly type?: ConflictType;
   readonly open?: boolean;
-  /** At most 200; the newest first. */
+  /** The page size, at most 200. The newest conflicts come first. */
   readonly limit?: number;
-  /** Of the page before. */
+  /** The cursor: `next` of the previous page. */
   readonly before?: string;
 }
 
 export interface ConflictPage {
   readonly conflicts: readonly (ConflictRecord & { readonly settled: Settled | null })[];
-  /** Of the log, with and without an end. */
+  /** The number of conflicts in the whole log, resolved or not. */
   readonly total: number;
   readonly open: number;
-  /** For the next page; null: this was the last. */
+  /** The cursor for the next page, or null on the last page. */
   readonly next: string | null;
 }
 
 export class ConflictLog {
-  /** In the order of their ids, which is that of time. */
+  /** Sorted by id, which is chronological order. */
   readonly #records: ConflictRecord[] = [];
   readonly #settled = new Map<string, Settled>();
   readonly #open = new Map<string, ConflictRecord>();
@@ -95,7 +96,7 @@ export class ConflictLog {
     return this.#open;
   }
 
-  /** `number`: a counter that tells conflicts of one instant apart. */
+  /** Appends a conflict. `number` is a counter that distinguishes conflicts with the same timestamp. */
   add(conflict: mesh.Conflict, operation: string, now: Millis, number: number): ConflictRecord {
     const id = `${String(now).padStart(14, '0')}-${String(number).padStart(6, '0')}`;
     const priority = priorityOf(conflict.type, conflict.extent);
@@ -123,7 +124,9 @@ export class ConflictLog {
     return settled;
   }
 
-  /** Open ones that are critical or whose time is over: how many, and the most urgent of them; null: none. */
+  /**
+   * Returns the number of open conflicts that are critical or overdue, and the most urgent one. Returns null if there are none.
+   */
   escalated(now: Millis): { readonly count: number; readonly first: ConflictRecord } | null {
     let [count, first] = [0, null as ConflictRecord | null];
     for (const each of this.#open.values()) {

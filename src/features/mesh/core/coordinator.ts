@@ -1,10 +1,10 @@
 /**
- * The coordinator of a region (a set of sectors). It dispatches operations and reports to the root, and routes all other
- * input to its parts: `HostLiveness`, `AgentRecovery`, `ConflictHandler` and `OperatorActions`. It keeps working without
- * the root.
+ * The coordinator of one region of a mesh. Agents form clusters, clusters form sectors, and a region is a set of sectors. The
+ * coordinator dispatches operations to its agents and reports to the mesh's root. It routes all other input to its parts:
+ * `HostLiveness`, `AgentRecovery`, `ConflictHandler` and `OperatorActions`. It keeps working without the root.
  *
- * Cluster lead and sector coordinator are roles of agents; their decisions are made here. Conflicts, quarantine and
- * capability changes are durable. Measurements are not.
+ * Cluster lead and sector coordinator are roles of agents; their decisions are made here. Conflicts, quarantine and capability
+ * changes are durable. Measurements are not.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -35,10 +35,10 @@ import { OperatorActions } from './operator-actions.ts';
 /** Leaves time for transport, so that the root's data is at most a second old. */
 const REPORT_MS = 900;
 const SECTORS_MS = 9_000; // so that the report at ten seconds includes the sectors
-/** Agents whose impedance is refreshed per input: about 0.1 ms of CPU. */
+/** Agents whose impedance (predicted latency) is refreshed per input: about 0.1 ms of CPU. */
 const REFRESH_AGENTS = 4_096;
 const REFRESH_TAU = 0.97; // the quantile that operations use
-/** Beyond this many operations one is always being planned, so learning stops waiting for a pause. */
+/** With more operations than this, one is always being planned, so the estimator learns without waiting for planning to pause. */
 const UNLEARNED_MAX = 16;
 /**
  * Multiples of the golden ratio spread samples evenly, so that every agent is reached in at most twice the minimum of
@@ -61,7 +61,7 @@ export class Coordinator implements Field {
   readonly history: History;
   readonly outages: Outages;
   readonly me: number;
-  /** The root's last pulse, and when it arrived. */
+  /** The timestamp of the root's last heartbeat (`at`), and when it arrived (`heard`). */
   readonly pulse: { at: number; heard: number } = { at: 0, heard: 0 };
   /** The last report sent to the root. */
   state: mesh.RegionState | null = null;
