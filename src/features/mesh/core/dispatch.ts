@@ -1,9 +1,13 @@
 /**
- * One operation as a coordinator carries it out for its sectors: plans slice by slice, tells whom it is time to tell, one message for each host
- * and millisecond, tells standbys of the silent, counts, and learns when it is over. Owns what is under way of this operation;
- * nothing of it survives a restart. An input never takes longer than one slice.
+ * A mesh coordinator's part of one operation, in which agents prepare and then commit at a target time T. A `Dispatch` plans the
+ * send times, sends one batch per host and millisecond, instructs standbys for agents that do not respond, and reports counts
+ * (tallies) to the conductor that drives the operation. Afterwards it feeds the measured latencies to the estimator. Nothing here
+ * survives a restart.
  *
- *   instruct ─▶ plan a slice ─▶ … ─▶ send what is due ─▶ standbys ─▶ T ─▶ last commits ─▶ learn a slice ─▶ … ─▶ over
+ * Work is split into slices of about 1,000 agents, and one input handles at most one slice. Each invited agent has a slot in its
+ * slice's plan; it is that slot's "owner" when a standby fills in. A "lead" is an agent's predicted time to be ready.
+ *
+ *   instruct ─▶ plan a slice ─▶ … ─▶ send what is due ─▶ standbys ─▶ T ─▶ last commits ─▶ learn from a slice ─▶ … ─▶ done
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { canonicalJson, naturalLog } from '../../../core/kernel/index.ts';
@@ -30,93 +34,99 @@ import { type Places, runsOf } from './places.ts';
 import { OFFLINE, SETTLED_AFTER } from './registry.ts';
 import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts';
 
-/** Agents planned, and learned from, in one input: half a millisecond each, and a few before the engine has compiled it. */
+/** Agents planned, and learned from, per input. Each takes half a millisecond, or a few before JIT compilation. */
 const SLICE_AGENTS = 1_024;
 const LEARNED_AGENTS = 768;
-/** From one slice to the next: whoever is told prepares meanwhile, and on a machine with few cores there is one for it. Where there are
- *  hundreds of slices, all of them have so long together. */
+/**
+ * The pause between slices, which lets instructed agents prepare on a machine with few cores. With hundreds of slices, the pauses
+ * are shortened to `SLICES_MS_MAX` in total.
+ */
 const SLICE_MS = 2;
 const SLICES_MS_MAX = 100;
-/** A cluster that moves by less did not: a busy machine is late by that much. */
+/** Smaller latency deviations are ignored when detecting a cluster-wide shift, because a busy machine causes them too. */
 const MOVED_MS = 50;
 const TALLY_EVERY = 10;
-/** Reports of commits that are asked for again. */
+/** How often hosts are asked to resend missing commit reports. */
 const RECOUNTS_MAX = 2;
-/** After the last commit that is expected. */
+/** How long to keep listening after the last commit report is expected. */
 const LINGER_MS = 500;
-/** After T, for reports that a busy host has not said yet, and how often that is looked at. */
+/** How long after T to wait for a busy host's outstanding reports, and how often to check for them. */
 const PATIENCE_MS = 4_000;
 const PATIENT_LOOK_MS = 100;
-/** Between two questions to hosts whether anybody is still at something that takes its time. */
+/** The interval at which hosts are polled about long-running work. */
 const ASK_AGAIN_MS = 1_000;
-/** A step that comes so late finds its answers still in the inbox: silence until then is its own. */
+/** A step that runs later than this may have replies waiting in its inbox, so the delay is not blamed on the agents. */
 const LATE_MS = 100;
 const EXCUSED_MS_MAX = 2_000;
 const WHY_NOT: Readonly<Record<string, string>> = {
   'nobody-healthy': 'none of the selected agents is running; heal them, then retry',
   'target-in-the-past': 'the machine was too busy to reach every agent before the target time; retry',
 };
-/** Of a class on a host, to know what is usual. */
+/** The most samples per class and host from which a median is taken. */
 const MEDIAN_OF = 101;
-const ANSWERS_MAX = 31; // and one for all others
-/** What each is to know cannot be heard in somebody's place, and what has effects is not done twice because the first was slow: nobody
- *  stands by. So everybody is told at once, also who costs something while it waits. */
+const ANSWERS_MAX = 31; // distinct answers; one more entry counts all others
+/**
+ * Commands that get no standbys: a broadcast must reach each agent itself, and a task with side effects must not run twice. They
+ * are sent to all agents at once, even to those for which waiting is expensive.
+ */
 const FOR_EACH: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
 const FOR_EACH_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
 const OTHERS = '(others)';
 /** A just-in-time prepare should end this long before the last instant for the decision. */
 const PREPARED_EARLY_MS = 800;
-/** A service time up to this is the default, or that of calls that did nothing. */
+/** A service time up to this is the default, or was measured from calls that did no work. */
 const UNMEASURED_MS = 2;
-/** A host lets a module's call run this long after the window around T. */
+/** A host lets a call to the user's module run this long after the window around T. */
 const OVERTIME_MS = 1_000;
 
-/** What a dispatch needs to know of its mesh. */
+/** What a dispatch needs from its coordinator. */
 export interface Field {
   readonly places: Places;
   readonly estimator: Estimator;
   readonly breakers: Breakers;
   readonly accuracy: AccuracyCounts;
   readonly prepareTimes: PrepareTimes;
-  /** Itself, or a stopwatch around it. */
+  /** The planner, which a caller may wrap to time it. */
   readonly planArrival: typeof planArrival;
-  /** Of this coordinator among all. */
+  /** This coordinator's number. */
   readonly me: number;
-  /** Nothing new is begun there. */
+  /** Whether the cluster is frozen, so that no new work may start in it. */
   isFrozen(cluster: number): boolean;
-  /** It, or all of a place that it is in, is frozen or halted now. */
+  /** Whether the agent, or its cluster, sector or mesh, is frozen or halted. */
   isStopped(agent: number): boolean;
-  /** The clock of a host minus ours, and how well that is known, ms. */
+  /** The host's clock minus the local one, and the error bound, in milliseconds. */
   clockOf(host: number, now: number): { readonly offsetMs: number; readonly boundMs: number };
-  /** What was said to it before is lost, through no fault of its agents. */
+  /** Whether the host has exited since `at`. It then lost the messages sent to it, through no fault of its agents. */
   endedSince(host: number, at: number): boolean;
-  /** Its beats are late or its loop is: silence of its agents is no failure of theirs. */
+  /** Whether the host's heartbeats or event loop lag. Missing replies are then not counted against its agents. */
   isBusy(host: number, now: number): boolean;
-  /** It was never heard, and may still come. */
+  /** Whether the agent has never reported and may still be starting. */
   isNew(agent: number, now: number): boolean;
-  /** An operation that has not told everybody yet. */
+  /** Whether any operation is still being planned. */
   isPlanning(): boolean;
-  /** Whoever was picked for a task that is under way. */
+  /** The agents that are assigned to a task in progress. */
   atTask(): ReadonlySet<number>;
-  /** Breakers that this opened: `sector/4`, `cluster/31`. */
+  /** Receives the circuit breakers that this dispatch opened, such as `sector/4` or `cluster/31`. */
   onOpened(where: readonly string[]): void;
-  /** All agents of a cluster moved at once in one direction. */
+  /** Called when the latencies of a cluster's agents have shifted together in one direction. */
   onCoordinated(cluster: number, now: number, out: Effects): void;
-  /** Where the next sample begins, as a share of the way from one of its members to the next; and who should be asked again, each with
-   *  some of its cluster to compare it with. */
+  /**
+   * Returns where the next sample starts (`from`, a fraction of the sampling stride), and the suspect agents to ask again
+   * (`again`), each grouped with peers from its cluster for comparison.
+   */
   nextSample(): { readonly from: number; readonly again: readonly (readonly number[])[] };
-  /** What agents answered to one question: who contradicts whom. */
+  /** Receives the agents' answers to one question, to detect agents that contradict their peers. */
   onAnswers(question: string, answers: ReadonlyMap<number, string>, now: number, out: Effects): void;
 }
 
 interface Slice {
   readonly operation: Operation;
-  /** In the plan's order of sending. */
+  /** The index in `plan.order` of the next slot to send. */
   next: number;
   readonly depth: Uint32Array;
-  /** What half of class A would take, over its central estimate. */
+  /** The median of (measured / predicted) latency for class A when the slice was planned. */
   readonly half: number;
-  /** By slot, of the first one's answer; 0 in `total`: none came. */
+  /** Timings of the invited agent's reply by slot, in milliseconds. `total` is 0 if there was no reply. */
   readonly forward: Float32Array;
   readonly wait: Float32Array;
   readonly service: Float32Array;
@@ -124,47 +134,50 @@ interface Slice {
   readonly total: Float32Array;
 }
 
-/** A slice that is being learned from, up to its next slot. */
+/** The progress of learning from a slice. `next` is the next slot to process. */
 interface Lesson {
   readonly slice: Slice;
   next: number;
-  /** By class and host: measured / predicted. */
+  /** The median of (measured / predicted) latency, by class and host. */
   readonly usual: ReadonlyMap<number, number>;
   readonly answers: Map<number, string>;
 }
 
 export class Dispatch {
   readonly order: mesh.Instruct;
-  /** For a task: nobody else will do it. */
+  /** The agents chosen for a task. */
   picked: readonly number[] = [];
-  /** Who conducts it, and hears the tallies. */
+  /** The address of the conductor, which receives the tallies. */
   readonly #conductor: string;
   readonly #field: Field;
   readonly #units: readonly number[];
-  /** By class. */
+  /** The latency quantile used as the lead, by class. */
   readonly #tau: readonly number[];
   readonly #permille: readonly number[];
   readonly #slices: Slice[] = [];
   readonly #sliceOf = new Map<number, Slice>(); // by sector
-  /** By agent: its slot in its slice, plus one. */
+  /** By agent: its slot in its slice plus one, or 0 if it is not invited. */
   readonly #slotOf: Int32Array;
-  /** Sectors still to be planned, and when the next slice of them is. */
+  /** The sectors that remain to be planned. `#planAt` is when the next slice is due. */
   readonly #todo: number[] = [];
   #planAt: number;
   readonly #sliceMs: number;
-  /** Whose sectors they are: in place of another coordinator, only clusters whose second parent is here. */
+  /**
+   * The region being served. When standing in for another coordinator, only the clusters that have this one as their backup are
+   * served.
+   */
   readonly #region: number;
   #selected: Uint8Array | null = null;
   #unplanned = { invited: 0, late: 0, abstained: 0 };
   #frozen = 0;
-  /** Their hosts say that they are not at it. */
+  /** The number of agents whose hosts report that they are not working on the operation. */
   #gone = 0;
   #why = '';
   #sequence = 0;
   #dirty = true;
   #talliedAt = -Infinity;
   #lesson: Lesson | null = null;
-  /** One for all, because there are thousands in a row. */
+  /** Reused for thousands of observations in a row, to avoid allocation. */
   readonly #seen: { -readonly [K in keyof Observation]: Observation[K] } = {
     agent: 0,
     depthBucket: 0,
@@ -181,19 +194,19 @@ export class Dispatch {
   #target: number;
   #epoch: number;
   #isAborted = false;
-  /** Slices are given up one after the other: what is left of them is no total any more. */
+  /** Set once learning starts. Learning discards the slices one by one, so no further tally can be computed from them. */
   #isLearning = false;
   #recounts = 0;
-  /** Slices that were looked at in the count that is under way; 0: none is. */
+  /** The index of the next slice to check in the recount in progress, or 0 if there is no recount. */
   #recounting = 0;
   #isWhole = false;
   #askedAt = 0;
-  /** When the next step is due, and by how much steps were late so far. */
+  /** When the next step is due. `#lateMs` accumulates how late the steps ran. */
   #due = Infinity;
   #lateMs = 0;
-  /** The slowest way back of those who were invited, ms. */
+  /** The slowest return latency among the invited agents, in milliseconds. */
   #reverseMs = 0;
-  /** Of a two-phase operation; otherwise null. */
+  /** The outcome counts of a two-phase operation, otherwise null. */
   readonly #outcomes: OutcomeCounts | null;
   #decision: 'COMMIT' | 'ABORT' | null = null;
   /** When an agent's prepare is sent; any time in the past means at once. */
@@ -223,7 +236,7 @@ export class Dispatch {
     if (this.#outcomes !== null) this.#timePrepares(now);
   }
 
-  /** Lets all prepares end together: shortly before a given T, or when the slowest of the measured agents can. */
+  /** Schedules the prepares to end together: shortly before a given T, or as soon as the slow measured agents can finish. */
   #timePrepares(now: number): void {
     const { topology, treeMs } = this.#field.places;
     const leadOf = this.#field.prepareTimes.leads();
@@ -245,7 +258,7 @@ export class Dispatch {
     return this.order.hedge !== undefined;
   }
 
-  /** Does what is due and answers when it wants to be called next; null: it is over. */
+  /** Does the work that is due. Returns when to call it next, or null when the dispatch has finished. */
   step(now: number, out: Effects): number | null {
     if (now - this.#due > LATE_MS) this.#lateMs = Math.min(EXCUSED_MS_MAX, this.#lateMs + now - this.#due);
     const next = this.#step(now, out);
@@ -263,7 +276,7 @@ export class Dispatch {
     if (this.#dirty && !this.#isLearning && (isOver || now - this.#talliedAt >= TALLY_EVERY)) this.#tally(now, out);
     if (isOver || this.#isAborted) {
       this.#isLearning = true;
-      if (this.#field.isPlanning() || this.#learn(now, out)) return now + 1; // nobody waits for it
+      if (this.#field.isPlanning() || this.#learn(now, out)) return now + 1; // learning is not urgent, so it yields to planning
       this.#field.accuracy.over(this.#field.estimator.registry.everybody.length);
       return null;
     }
@@ -276,7 +289,7 @@ export class Dispatch {
     return Math.max(now, Math.ceil(next));
   }
 
-  /** Not everybody who is meant was told. */
+  /** Whether some sectors remain to be planned. */
   get isPlanning(): boolean {
     return this.#todo.length > 0;
   }
@@ -285,7 +298,7 @@ export class Dispatch {
     return this.order.window_ms >= PATIENT_WINDOW_MS || this.order.timing !== undefined;
   }
 
-  /** Nothing more is expected from any agent. */
+  /** Whether no more reports are expected from any agent. */
   get #isComplete(): boolean {
     if (this.#outcomes === null) return this.#isPatient && this.#isWhole;
     return this.#outcomes.pending.size === 0 && !this.#hasUnsent;
@@ -295,21 +308,24 @@ export class Dispatch {
     return this.isPlanning || (this.#decision !== 'ABORT' && this.#slices.some((slice) => nextSendOf(slice) < Infinity));
   }
 
-  /** When hosts are asked for what is missing. */
+  /** When hosts are next asked for missing reports. */
   get #askAt(): number {
     // Also before T, because an agent that is lost while it prepares must not hold up the decision.
     if (this.#outcomes !== null) return Math.max(this.#began, this.#askedAt) + ASK_AGAIN_MS;
     return this.#isPatient ? Math.max(this.#target, this.#askedAt) + ASK_AGAIN_MS : this.#heardAt;
   }
 
-  /** When the last commit of this T should be known. */
+  /** When the last commit report for the current T should have arrived. */
   get #heardAt(): number {
     if (this.#outcomes !== null) return this.#target + this.order.window_ms + REPORT_MS;
     const again = this.#recounts * (2 * this.#reverseMs + 2 * TALLY_EVERY);
     return Math.ceil(this.#target + this.order.window_ms + 1.5 * this.#reverseMs + TALLY_EVERY + this.#lateMs + again);
   }
 
-  /** Who is parked commits at T whatever its host is busy with: so many reports are on their way, unless a host took them along. */
+  /**
+   * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report is on the
+   * way, unless a host has exited.
+   */
   get #unheard(): number {
     if (this.#outcomes !== null) return this.#outcomes.pending.size + Number(this.#hasUnsent);
     const { layout } = this.#field.places;
@@ -325,23 +341,25 @@ export class Dispatch {
     return !this.#isWhole && !this.#isAborted && (this.#isPatient || this.#recounts < RECOUNTS_MAX) && !this.isPlanning;
   }
 
-  /** Reports may be lost, and nobody says them twice by himself: hosts are asked for the slots of which no commit is known, one slice
-   *  after the other. */
+  /**
+   * Asks the hosts about slots without a known commit, one slice per call. Reports can be lost, and hosts resend them only on
+   * request.
+   */
   #recount(now: number, out: Effects): void {
-    if (this.#recounting === 0) [this.#isWhole, this.#askedAt] = [true, now]; // until somebody is missing
+    if (this.#recounting === 0) [this.#isWhole, this.#askedAt] = [true, now]; // until a missing slot is found
     const isShort = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
     const at = this.#slices.findIndex((slice, i) => i >= this.#recounting && isShort(slice));
     this.#recounting = at + 1;
     if (at === -1) return;
     const { operation } = this.#slices[at]!;
     const { invited } = operation.plan;
-    const missing = this.#byHost(); // a standby lives where its owner does
+    const missing = this.#byHost(); // a standby is on the same host as its slot's owner
     for (let slot = 0; slot < invited.length; slot++)
       if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#add(missing, invited[slot]!);
     if (this.#isWhole && missing.some((owners) => owners.length > 0)) {
       this.#isWhole = false;
       if (!this.#isPatient) this.#recounts += 1;
-      this.#dirty = true; // with a later last word
+      this.#dirty = true; // the next tally announces a later `heard_at`
     }
     for (const [host, owners] of missing.entries())
       for (let from = 0; from < owners.length; from += mesh.ROWS_MAX) {
@@ -377,12 +395,12 @@ export class Dispatch {
     out.send({ contract: mesh.RetimeIntent, data, audience, subject: operation, priority: timing === undefined ? 3 : 2 });
   }
 
-  /** An instant of ours on the clock of a host. */
+  /** Converts a local time to a host's clock. */
   #on(host: number, at: number, now: number): number {
     return Math.round(at + this.#field.clockOf(host, now).offsetMs);
   }
 
-  /** `host`: whose clock the figures are from. */
+  /** Handles a PREPARED report. Its timings were measured on the clock of `host`. */
   prepared(data: mesh.Prepared, host: number, now: number, out: Effects): void {
     const boundMs = this.#field.clockOf(host, now).boundMs + data.bound_us / 1_000;
     const conflicts = data.conflicts === undefined ? null : new Set(data.conflicts);
@@ -403,7 +421,7 @@ export class Dispatch {
         continue;
       }
       const isFirst = !operation.isReady(slot);
-      if (!operation.prepared(slot, agent, this.#isModule ? 0 : boundMs)) continue; // a module's threads share our clock
+      if (!operation.prepared(slot, agent, this.#isModule ? 0 : boundMs)) continue; // a module's threads share the local clock
       this.#dirty = true;
       if (data.answers !== undefined && isFirst) this.#answer(agent, data.answers[i] ?? '');
       if (agent === operation.plan.invited[slot] && slice.total[slot] === 0) {
@@ -413,7 +431,7 @@ export class Dispatch {
         slice.forward[slot] = boundMs <= forward / 4 ? forward : NaN;
         slice.wait[slot] = wait;
         slice.service[slot] = service;
-        // Nobody worked longer than we waited for it; what is left of the time was the way back.
+        // Cap the reported time at the observed round trip. The remainder of the round trip is the return latency.
         slice.total[slot] = Math.max(0.01, Math.min(Math.max(forward, 0) + wait + service, now - sentAt + 1));
         slice.reverse[slot] = Math.max(0, now - sentAt - slice.total[slot]);
         if (this.#outcomes !== null) this.#field.prepareTimes.observe(agent, slice.total[slot]);
@@ -437,7 +455,7 @@ export class Dispatch {
       const slice = this.#sliceFor(owner);
       const at = this.#target + data.off_us[i]! / 1_000;
       const counted = slice.operation.committed(slot, agent, at, boundMs, data.epoch);
-      if (counted !== 'already-committed') this.#dirty = true; // also what is outside the window is heard of
+      if (counted !== 'already-committed') this.#dirty = true; // commits outside the window are reported too
       this.#outcomes?.record(agent, 'committed');
     }
     for (const outcome of ['aborted', 'missed', 'failed'] as const)
@@ -456,7 +474,7 @@ export class Dispatch {
       if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#stop(owner);
   }
 
-  /** Nothing more will come from this agent. */
+  /** Marks an agent as one from which no further report will come. */
   #stop(agent: number): void {
     const slot = this.#slotFor(agent);
     this.#dirty ||= this.#outcomes !== null;
@@ -469,7 +487,7 @@ export class Dispatch {
 
   // ---- planning -----------------------------------------------------------------------------------------------------
 
-  /** Who is meant as one byte for each agent, where that is more than a class or a sector. */
+  /** Sets `#selected`, a mask with one byte per agent, if the operation's target is more specific than classes and sectors. */
   #select(now: number): void {
     const { where, needs } = this.order;
     const { role, agents, clusters, sectors, sample } = where;
@@ -492,14 +510,14 @@ export class Dispatch {
       if (capable.length === 0) this.#why = lackingText(registry.lacking(terms));
       else if (chosen.length === 0) this.#why = 'none of the named agents has the capability';
       if (sample !== undefined) {
-        // The best of them: smallest impedance first.
+        // Sample the best of the capable agents, lowest predicted latency first.
         const isRoutable = breakers.routable(now);
         const isWanted = (agent: number): boolean => isMeant(agent) && isRoutable(agent);
         const route = (isGood: (agent: number) => boolean): readonly number[] => {
           const routed = registry.route(terms, sample, { scoreMax: 1_000, isWanted: isGood });
           return routed.ok ? routed.agents : [];
         };
-        // Tasks that are given together go to several, while there are any.
+        // Spread concurrent tasks over different agents while idle ones remain.
         const isTask = this.#isPatient && this.order.verb === 'act';
         const busy = isTask ? this.#field.atTask() : new Set<number>();
         chosen = route((agent) => !busy.has(agent) && isWanted(agent));
@@ -515,7 +533,7 @@ export class Dispatch {
     for (const agent of chosen) this.#selected[agent] = 1;
   }
 
-  /** By number, cluster or role; null: nobody was. */
+  /** Returns a mask of the agents targeted by number, cluster or role, or null if the operation uses none of these. */
   #named(): Uint8Array | null {
     const { role, agents, clusters } = this.order.where;
     const { topology } = this.#field.places;
@@ -526,11 +544,14 @@ export class Dispatch {
       each = clusters.flatMap((cluster) => (cluster < topology.clusters ? topology.members(cluster) : []));
     else return null;
     const named = new Uint8Array(topology.agents);
-    for (const agent of each) if (agent >= 0) named[agent] = 1; // outside of it nothing is written
+    for (const agent of each) if (agent >= 0) named[agent] = 1; // a typed array ignores writes beyond its length
     return named;
   }
 
-  /** Everybody has one role: a coordinator leads a cluster as well, and is told once. */
+  /**
+   * Returns a mask of the agents with a role. A sector's coordinator also leads a cluster but counts only as a coordinator, so
+   * that it is instructed once.
+   */
   #havingRole(role: mesh.Where['role'] & {}): Uint8Array {
     const { agents, clusters, lead, coordinator } = this.#field.places.topology;
     const named = new Uint8Array(agents).fill(role === 'member' ? 1 : 0);
@@ -539,8 +560,10 @@ export class Dispatch {
     return named;
   }
 
-  /** Every n-th of those who are up, beginning somewhere else each time; a quarter at most are asked because one of them said something
-   *  else than its peers before. */
+  /**
+   * Samples every n-th running agent, from a different offset each time. Up to a quarter of the sample is reserved for agents
+   * that contradicted their peers before, together with some of those peers.
+   */
   #spread(sample: number, isMeant: (agent: number) => boolean): readonly number[] {
     const { registry } = this.#field.estimator;
     const isUp = (agent: number): boolean => registry.state[agent]! < OFFLINE && isMeant(agent);
@@ -557,12 +580,12 @@ export class Dispatch {
   #classes(): Uint8Array {
     const { classes, agents } = this.order.where;
     if (classes !== undefined) return Uint8Array.from(CLASSES, (each) => (classes.includes(each) ? 1 : 0));
-    // A person is asked before T is set, by name or class, and never belongs to everybody.
+    // People are included only by number or class, never by default.
     return Uint8Array.from(CLASSES, (_, i) => (i === HUMAN && agents === undefined ? 0 : 1));
   }
 
   #plan(now: number): void {
-    this.#planAt += this.#sliceMs; // whoever comes late makes up for it
+    this.#planAt += this.#sliceMs; // a late step catches up
     const { places, estimator, breakers, me } = this.#field;
     const { topology } = places;
     const { registry } = estimator;
@@ -581,7 +604,7 @@ export class Dispatch {
           if (this.#field.isNew(agent, now)) continue;
           if (admitted > 0) invited.push(agent);
           else {
-            // Behind an open breaker, or frozen: invited, and not there.
+            // An agent that is frozen or behind an open circuit breaker counts as invited but abstaining.
             this.#unplanned.invited += 1;
             this.#unplanned.abstained += 1;
             if (isFrozen) this.#frozen += 1;
@@ -646,12 +669,12 @@ export class Dispatch {
     }
   }
 
-  /** -1: not invited. */
+  /** Returns the agent's slot, or -1 if it is not invited. */
   #slotFor(agent: number): number {
     return (this.#slotOf[agent] ?? 0) - 1;
   }
 
-  /** Of who has a slot. */
+  /** Returns the slice of an agent that has a slot. */
   #sliceFor(agent: number): Slice {
     const { topology } = this.#field.places;
     return this.#sliceOf.get(topology.sectorOf[topology.clusterOf[agent]!]!)!;
@@ -679,7 +702,7 @@ export class Dispatch {
     }
   }
 
-  /** Once the unanswered calls to a module fit the budget, each of them gets a standby. */
+  /** Once the unanswered calls to a module fit within the hedging budget, gives each of them a standby. */
   #hedgeSlowest(standing: { readonly slice: Slice; readonly slot: number }[]): void {
     const { hedge = 0 } = this.order;
     if (hedge === 0 || this.#hasHedged || this.isPlanning) return;
@@ -733,9 +756,9 @@ export class Dispatch {
     for (const agent of agents) this.#outcomes?.pending.add(agent);
     const [epoch, target, sent] = [this.#epoch, this.#on(host, this.#target, now), this.#on(host, now, now)];
     const audience = this.#field.places.layout.hosts[host]!;
-    // With a timing, all messages to a host share one lane, so that none overtakes the prepare that it is about.
+    // With a `timing`, all messages to a host use the same priority, so that a decision cannot overtake its prepare.
     const level = timing === undefined ? (Math.max(2, priority) as 2 | 3) : 2;
-    // At most so many runs as rows: also when no two of them are neighbours.
+    // Agents are encoded as (first, count) pairs, so half of `ROWS_MAX` fits even if no two numbers are consecutive.
     for (let from = 0; from < agents.length; from += mesh.ROWS_MAX / 2) {
       const part = agents.slice(from, from + mesh.ROWS_MAX / 2);
       const stands = owners === null ? {} : { stands_for: owners.slice(from, from + mesh.ROWS_MAX / 2) };
@@ -826,7 +849,7 @@ export class Dispatch {
     this.#talliedAt = now;
   }
 
-  /** Why somebody is not there, where it is known. */
+  /** Describes the known reasons why agents are missing. */
   #whyNot(): string {
     const { places } = this.#field;
     const isOnce = this.order.verb === 'act';
@@ -843,7 +866,9 @@ export class Dispatch {
       .join('; ');
   }
 
-  /** When those who are still expected should be there, by a sample: nine of ten, since the last one is what standbys are for. */
+  /**
+   * Estimates from a sample when the pending agents will be ready. It uses the 90th percentile, since standbys cover the rest.
+   */
   #readyAt(operation: Operation, now: number): number {
     const { plan } = operation;
     const expected: number[] = [];
@@ -854,7 +879,10 @@ export class Dispatch {
     return Math.ceil(expected[Math.floor(expected.length * 0.9)] ?? now);
   }
 
-  /** By class and host, of (measured / predicted): a new payload moves a class, a busy machine its host; neither is a cluster's doing. */
+  /**
+   * Returns the median of (measured / predicted) latency by class and host. A new payload shifts a whole class and a busy machine
+   * shifts a whole host, and neither should be blamed on a cluster.
+   */
   #medians({ operation: { plan }, depth, total }: Slice): ReadonlyMap<number, number> {
     const { estimator, places } = this.#field;
     const { classOf } = places.topology;
@@ -878,7 +906,7 @@ export class Dispatch {
     return this.#field.places.hostOf(topology.clusterOf[agent]!) * CLASSES.length + topology.classOf[agent]!;
   }
 
-  /** The next clusters of the slice that is being learned from; false: there are no more slices. */
+  /** Learns from the next clusters of the current slice. Returns false when no slices remain. */
   #learn(now: number, out: Effects): boolean {
     if (this.#lesson === null) {
       const slice = this.#slices.shift();
@@ -889,7 +917,7 @@ export class Dispatch {
     const lesson = this.#lesson;
     const { invited } = lesson.slice.operation.plan;
     const { clusterOf } = this.#field.places.topology;
-    // Members of a cluster are invited one after another.
+    // The agents of a cluster have consecutive slots.
     for (const until = Math.min(invited.length, lesson.next + LEARNED_AGENTS); lesson.next < until;) {
       const from = lesson.next;
       const cluster = clusterOf[invited[from]!]!;
@@ -903,7 +931,7 @@ export class Dispatch {
     return this.#lesson !== null || this.#slices.length > 0;
   }
 
-  /** From a slot to the next one of the lesson. */
+  /** Learns from one cluster, which has the slots from `from` up to `next`. */
   #learnCluster({ slice, next, usual, answers }: Lesson, cluster: number, from: number, now: number, out: Effects): void {
     const { operation, depth, forward, wait, service, total } = slice;
     const { estimator, breakers, accuracy, places } = this.#field;
@@ -916,13 +944,13 @@ export class Dispatch {
     const [hasEnded, isBusy] = [this.#field.endedSince(host, plan.now), this.#field.isBusy(host, now)];
     for (let slot = from; slot < next; slot++) {
       const agent = plan.invited[slot]!;
-      if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down: nobody asked it
+      if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down, so it was not instructed
       const answered = operation.hasAnswered(slot);
-      // Who is still at it did not fail: its host would have said that nothing comes.
+      // An agent that is still working has not failed; otherwise its host would have reported it as stopped.
       if (!answered && !operation.isStopped(slot)) continue;
       if (!answered && (hasEnded || isBusy || this.#field.isStopped(agent))) continue;
       if (!answered && now < plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!) continue;
-      if (!answered && this.#lateMs > 0) continue; // whoever was late itself calls nobody silent
+      if (!answered && this.#lateMs > 0) continue; // the dispatch itself ran late, so the agent is not blamed
       if (answered) done += 1;
       else failed += 1;
       registry.record(agent, now, answered);
@@ -933,7 +961,7 @@ export class Dispatch {
       const expected = estimator.centralMs(agent, depth[slot]!, this.#units[classOf[agent]!]!) * median;
       residuals.push(Math.abs(total[slot]! - expected) < MOVED_MS ? 0 : naturalLog(total[slot]! / expected));
     }
-    if (this.#isAborted && !this.#isModule) return; // cut short: silence says nothing
+    if (this.#isAborted && !this.#isModule) return; // after an abort, missing replies mean nothing
     this.#field.onOpened(breakers.record(cluster, done, failed, now));
     // A module's calls take as long as its work does, so a shift says nothing about the cluster.
     const moved = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
@@ -955,7 +983,7 @@ export class Dispatch {
         const expected = slice.half * estimator.centralMs(seen.agent, seen.depthBucket, seen.units);
         accuracy.near(Math.abs(total[slot]! - expected) <= NEAR_MS);
       }
-      // The first real call replaces what was assumed from measuring the path alone.
+      // The first real call replaces the estimate that was based on transport latency alone.
       if (this.#isModule && registry.serviceMs[seen.agent]! <= UNMEASURED_MS && seen.serviceMs > 10 * UNMEASURED_MS)
         [registry.serviceMs[seen.agent], registry.observations[seen.agent]] = [seen.serviceMs, 0];
       if (moved === 'steady') estimator.observe(seen);
@@ -967,16 +995,18 @@ function nextSendOf({ operation: { plan }, next }: Slice): number {
   return next >= plan.order.length ? Infinity : plan.now + plan.sendInMs[plan.order[next]!]!;
 }
 
-/** The same lateness costs as much; waiting costs `hold` times. Within what is tracked. */
+/**
+ * Adjusts the quantile `tau` for a class whose waiting costs `hold` times as much, within the range that the estimator tracks.
+ */
 function tauFor(tau: number, hold: number): number {
   return Math.max(TAUS[0]!, Math.min(TAUS.at(-1)!, hold === 1 ? tau : criticalTau(tau / (1 - tau), hold)));
 }
 
-/** Of terms in their order, the first that nobody has together with all before it. */
+/** Explains why no agent matched, by naming the first requirement that no agent meets together with the earlier ones. */
 function lackingText(lacking: NoMatch): string {
   const at = lacking.findIndex(({ leftWithAllBefore }) => leftWithAllBefore === 0);
   const { term: needed, have } = lacking[at] ?? { term: 'the requested capability', have: 0 };
-  const term = needed.replace(/ >= 1$/, ''); // every level
+  const term = needed.replace(/ >= 1$/, ''); // level 1 matches any level
   if (term === 'available') return 'every agent with the capability is offline';
   const before = lacking.slice(0, at).map((each) => each.term);
   return have === 0 ? `no agent has ${term}` : `${have} agents have ${term}, but none of them also has ${before.join(' and ')}`;

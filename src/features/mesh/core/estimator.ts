@@ -1,62 +1,73 @@
 /**
- * How long before T an agent must be told. Predicts forward delay + wait by queue depth + service by payload, and multiplies by
- * a quantile of (measured / predicted) that all agents of a class share and that is tracked online, so that the chosen share of
- * agents is ready in time whatever the distribution is. Owns the class tables; what is known of one agent is in the registry.
- * It never believes one sample by more than a factor of two. Sources: Gibbs and Candes, Adaptive conformal inference, 2021;
- * Angelopoulos et al., Conformal PID control, 2023 (quantile tracking); the critical ratio of the newsvendor.
+ * Predicts an agent's lead (also called impedance): how long before the target time of a mesh operation it must be instructed.
+ *
+ * The central estimate is the delivery delay, plus the wait for its queue depth, plus the service time for the payload. It is
+ * multiplied by a quantile `tau` of (measured / predicted), which is tracked online for each agent class. That share of the
+ * agents is then ready in time, whatever the distribution. One sample counts for at most a factor of two. This file holds the
+ * per-class tables; per-agent values are in the `Registry`.
+ *
+ * Sources: Gibbs and Candes, Adaptive conformal inference, 2021; Angelopoulos et al., Conformal PID control, 2023 (quantile
+ * tracking); the critical ratio of the newsvendor model.
  */
 import { assert, naturalExp, naturalLog } from '../../../core/kernel/index.ts';
 import { CLASSES, PRIOR_UNIT_SHARE } from './classes.ts';
 import type { Registry } from './registry.ts';
 
-/** The tracked quantiles; one between them is interpolated. */
+/** The quantiles tracked per class. Values between them are interpolated. */
 export const TAUS: readonly number[] = [0.5, 0.9, 0.95, 0.99, 0.999];
-/** Of each tracked quantile, in logarithms: where samples are dense a small step already follows within a thousand of them. */
-const OWN_TAUS: readonly number[] = [0.1, 0.5, 0.9]; // of one agent
+/** The quantiles of log(measured / predicted) that are tracked per agent. */
+const OWN_TAUS: readonly number[] = [0.1, 0.5, 0.9];
+/**
+ * The minimum step for each of `TAUS`, in log space. Where samples are dense, a small step converges within a thousand of them.
+ */
 const STEPS_MIN: readonly number[] = [0.0005, 0.003, 0.005, 0.01, 0.02];
-/** What (measured / predicted) is taken for in a class nobody measured: early rather than late. */
+/** The prior (measured / predicted) at each of `TAUS`, for a class without measurements. It errs on the early side. */
 const PRIOR_RATIOS: readonly number[] = [1, 1.8, 2.2, 3.5, 6];
-const WAITS = 9; // depth 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, and not known
+const WAITS = 9; // queue depth buckets: 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, unknown
 const UNKNOWN_DEPTH = 8;
-const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats: an older depth says nothing any more
-const KNOTS = 17; // payload 0, 1, 2, 4 ... 32,768 units; linear between them
+const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats; an older queue depth is treated as unknown
+const KNOTS = 17; // points of the payload curve: 0, 1, 2, 4 ... 32,768 units, linear between them
 const PAYLOAD_MAX = 32_768;
-const CLAMP = 2; // a sample counts as at most twice and at least half of what was expected: one lie moves little
-const COLD = [1.5, 1.3, 1.2, 1.12, 1.06]; // an agent's own figures are that much less sure after 0..4 observations
-const LEVEL_GAIN = 0.12; // of one sample, once an agent has eight
-const CURVE_GAIN_MIN = 0.002; // shared by a class: thousands of samples a minute
-const COVERAGE_WINDOW = 20_000; // predictions of a class over which coverage is averaged
+const CLAMP = 2; // a sample counts as half to twice the expected value, so one false report has little effect
+const COLD = [1.5, 1.3, 1.2, 1.12, 1.06]; // extra safety factor for an agent with 0 to 4 observations
+const LEVEL_GAIN = 0.12; // the weight of one sample once an agent has eight
+const CURVE_GAIN_MIN = 0.002; // small, because a class shares the curve and has thousands of samples a minute
+const COVERAGE_WINDOW = 20_000; // the number of a class's predictions over which coverage is averaged
 
-/** What one agent did with one message. Durations come from one clock each; `forwardMs` is null where the clocks do not allow it. */
+/**
+ * The timings of one agent for one message. Each duration comes from a single clock, except `forwardMs` (the delivery delay),
+ * which is null if the clock offset is too uncertain.
+ */
 export interface Observation {
   readonly agent: number;
-  /** The bucket of its queue when it was sent to. */
+  /** The bucket of the agent's queue depth when the message was sent. */
   readonly depthBucket: number;
-  /** Payload in units of its class: bytes / 1,024, prompt tokens, weight. */
+  /** The payload size in the units of the agent's class: bytes / 1,024, prompt tokens or weight. */
   readonly units: number;
   readonly forwardMs: number | null;
   readonly waitMs: number;
   readonly serviceMs: number;
-  /** From being ready until the leader heard of it. */
+  /** The time from being ready until the coordinator received the report. */
   readonly reverseMs: number;
-  /** From send to ready as the leader saw it, without the way back: what is claimed beyond it is cut. */
+  /** The time from send to ready as the coordinator saw it, without the return latency. It caps the reported durations. */
   readonly totalMs: number;
 }
 
-/** The share of time a slot should be ready: cost of one late arrival and cost of having waited ready. */
+/** Returns the optimal probability of being ready in time, given the cost of being late and the cost of waiting while ready. */
 export function criticalTau(lateCost: number, holdCost: number): number {
   assert(lateCost > 0 && holdCost > 0, `costs ${lateCost} and ${holdCost}: both above 0`);
   return lateCost / (lateCost + holdCost);
 }
 
-/** How far an estimate of the tau-quantile moves after one sample: down a little if it covered the sample, else up. */
+/** Returns how far one sample moves an estimate of the tau-quantile: slightly down if it covered the sample, otherwise up. */
 export function quantileStep(tau: number, isCovered: boolean, step: number): number {
   return step * (isCovered ? tau - 1 : tau);
 }
 
 export class Estimator {
   readonly registry: Registry;
-  readonly #wait = new Float64Array(CLASSES.length * WAITS); // in service times
+  // Queue wait by class and depth bucket, in multiples of the service time.
+  readonly #wait = new Float64Array(CLASSES.length * WAITS);
   readonly #waitSeen = new Float64Array(CLASSES.length * WAITS);
   readonly #curve = new Float64Array(CLASSES.length * KNOTS);
   readonly #curveSeen = new Float64Array(CLASSES.length * KNOTS);
@@ -64,7 +75,7 @@ export class Estimator {
   readonly #seen = new Float64Array(CLASSES.length);
   readonly #covered = new Float64Array(CLASSES.length * TAUS.length);
   readonly #frozen = new Set<number>();
-  /** Clusters whose members moved as one the last time: 1 slower, -1 faster. */
+  /** Clusters whose agents shifted together in the last round: 1 for slower, -1 for faster. */
   readonly moved: Map<number, number> = new Map();
 
   constructor(registry: Registry) {
@@ -84,7 +95,7 @@ export class Estimator {
     return bucketOf(this.registry.queueDepth[agent]!);
   }
 
-  /** What it takes for usual, without the safety of a quantile. */
+  /** Returns the central estimate of the lead, without the safety margin of a quantile. */
   centralMs(agent: number, depthBucket: number, units: number): number {
     const agentClass = this.registry.topology.classOf[agent]!;
     const factor = this.payloadFactor(agentClass, units) + this.#wait[agentClass * WAITS + depthBucket]!;
@@ -92,7 +103,7 @@ export class Estimator {
     return forwardMs[agent]! + wakeLateMs[agent]! + serviceMs[agent]! * factor;
   }
 
-  /** The tau-quantile of the lead, in ms: the impedance of this agent for this payload. */
+  /** Returns the tau-quantile of the agent's lead for this payload, in milliseconds. */
   leadMs(agent: number, now: number, units: number, tau: number): number {
     const central = this.centralMs(agent, this.depthBucket(agent, now), units);
     return central * this.ratio(this.registry.topology.classOf[agent]!, tau) * this.coldFactor(agent, tau);
@@ -102,7 +113,10 @@ export class Estimator {
     return tau > 0.5 ? (COLD[this.registry.observations[agent]!] ?? 1) : 1;
   }
 
-  /** The leads of many, into `leads`; `units` and `tau` by class. The class's part is worked out once: some ns for each agent. */
+  /**
+   * Writes the leads of many agents into `leads`. `units` and `tau` are indexed by class. The per-class factors are computed
+   * once, so each agent takes a few nanoseconds.
+   */
   leadsInto(leads: Float32Array, agents: Uint32Array, now: number, units: ArrayLike<number>, tau: ArrayLike<number>): void {
     const { forwardMs, wakeLateMs, serviceMs, queueAt, queueDepth, observations, topology } = this.registry;
     const { classOf } = topology;
@@ -125,7 +139,7 @@ export class Estimator {
     }
   }
 
-  /** Brings the impedance, score and state of these agents up to date, for an empty payload: about 1 ms for 30,000. */
+  /** Updates the impedance, score and state of these agents for an empty payload. It takes about 1 ms for 30,000 agents. */
   refresh(now: number, tau: number, agents: Uint32Array = Uint32Array.from({ length: this.registry.size }, (_, i) => i)): void {
     const leads = new Float32Array(agents.length);
     const [units, each] = [CLASSES.map(() => 0), CLASSES.map(() => tau)];
@@ -133,33 +147,33 @@ export class Estimator {
     for (let i = 0; i < agents.length; i++) this.registry.setImpedance(agents[i]!, leads[i]!);
   }
 
-  /** (measured / predicted) that a share of tau of the class does not exceed. */
+  /** Returns the tau-quantile of (measured / predicted) for a class. */
   ratio(agentClass: number, tau: number): number {
     if (!(tau >= 0.5 && tau <= 0.999)) assert(false, `tau ${tau}: .5 to .999, beyond it nothing is tracked`);
     const at = agentClass * TAUS.length;
     let above = 1;
     while (above < TAUS.length - 1 && TAUS[above]! < tau) above += 1;
     const [low, high] = [TAUS[above - 1]!, TAUS[above]!];
-    // Tails are straight over the logarithm of what is left, so that is where to interpolate.
+    // Interpolate over log(1 - tau), in which the tail is roughly linear.
     const share = (naturalLog(1 - low) - naturalLog(1 - tau)) / (naturalLog(1 - low) - naturalLog(1 - high));
     return naturalExp(this.#logRatio[at + above - 1]! * (1 - share) + this.#logRatio[at + above]! * share);
   }
 
-  /** How much longer the class takes for such a payload than for none. */
+  /** Returns the class's service time for this payload as a multiple of that for an empty one. */
   payloadFactor(agentClass: number, units: number): number {
     const { knot, share } = knotOf(units);
     const at = agentClass * KNOTS + knot;
     return this.#curve[at]! * (1 - share) + this.#curve[Math.min(at + 1, agentClass * KNOTS + KNOTS - 1)]! * share;
   }
 
-  /** Share of the last predictions that held at this tau (one of TAUS), 0..1: it should be tau. */
+  /** Returns the share of recent predictions that held at `tau`, which must be one of `TAUS`. It should be close to `tau`. */
   coverage(agentClass: number, tau: number): { readonly tau: number; readonly covered: number; readonly predictions: number } {
     const at = TAUS.indexOf(tau);
     assert(at !== -1, `coverage is tracked at ${TAUS.join(', ')}`);
     return { tau, covered: this.#covered[agentClass * TAUS.length + at]!, predictions: this.#seen[agentClass]! };
   }
 
-  /** The whole cluster moved at once: nothing that it says changes a weight until somebody calibrates it. */
+  /** Ignores a cluster's observations until `calibrate` is called. Used when all its agents shifted together. */
   freeze(cluster: number): void {
     this.#frozen.add(cluster);
   }
@@ -173,8 +187,10 @@ export class Estimator {
     this.moved.delete(cluster);
   }
 
-  /** Learns from what happened. Returns the logarithm of (measured / predicted), or null where the cluster is frozen or the figures
-   *  are no durations. */
+  /**
+   * Updates the estimates from one observation. Returns log(measured / predicted), or null if the cluster is frozen or the
+   * durations are invalid.
+   */
   observe(seen: Observation): number | null {
     const { registry } = this;
     const { agent, units } = seen;
@@ -183,13 +199,13 @@ export class Estimator {
     const central = this.centralMs(agent, seen.depthBucket, units);
     const residual = clampLog(naturalLog(seen.totalMs / central), 4);
     if (this.#frozen.has(registry.topology.clusterOf[agent]!)) return null;
-    // What an agent says it did cannot have taken longer than we waited for it.
+    // The durations that an agent reports cannot exceed the time that the coordinator observed.
     const wait = Math.min(seen.waitMs, seen.totalMs);
     const service = Math.min(seen.serviceMs, seen.totalMs - wait);
 
     const count = registry.observations[agent]!;
     this.#track(agentClass, agent, residual, count);
-    // A second sample in a row on the same far side is a change and not chance: follow it faster.
+    // A sample on the same side as an already displaced median indicates a real change, so adapt faster.
     const median = registry.residual[agent * 3 + 1]!;
     const isShift = count > COLD.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
@@ -214,7 +230,10 @@ export class Estimator {
     return residual;
   }
 
-  /** Knot 0 stays 1: the level of an agent is its time for an empty payload. */
+  /**
+   * Adjusts one knot of a class's payload curve. Knot 0 stays at 1, because an agent's `serviceMs` is its time for an empty
+   * payload.
+   */
   #bend(at: number, weight: number, off: number): void {
     if (at % KNOTS === 0) return;
     const seen = (this.#curveSeen[at]! += weight);
@@ -236,7 +255,7 @@ export class Estimator {
       this.#logRatio[at + i]! += quantileStep(TAUS[i]!, isCovered, step);
       this.#covered[at + i]! += weight * ((isCovered ? 1 : 0) - this.#covered[at + i]!);
     }
-    // Each quantile is tracked alone; they must not cross.
+    // The quantiles are tracked independently, so keep them from crossing.
     for (let i = 1; i < TAUS.length; i++)
       if (this.#logRatio[at + i]! < this.#logRatio[at + i - 1]!) this.#logRatio[at + i] = this.#logRatio[at + i - 1]!;
   }
@@ -246,7 +265,7 @@ function bucketOf(depth: number): number {
   return depth <= 2 ? depth : Math.min(7, 33 - Math.clz32(depth - 1));
 }
 
-/** Between 1 / CLAMP and CLAMP, so many times over, as logarithms. */
+/** Clamps a log ratio to `times` doublings in either direction. */
 export function clampLog(value: number, times: number): number {
   const most = times * Math.LN2;
   return Math.max(-most, Math.min(most, value));

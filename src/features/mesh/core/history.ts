@@ -1,16 +1,16 @@
 /**
- * How sectors did over the last day: one sample a minute of who was active and how far away they were. Owns a ring of numbers for each sector;
- * what is older is forgotten, and nothing is known of a sector before somebody of it was there. For trends and for `daily`, not for
- * decisions.
+ * The last 24 hours of each sector of a mesh coordinator, in ring buffers with one sample a minute: the share of active agents
+ * and their mean impedance (predicted latency). A sector's history starts when its first agent is active. It serves trends and
+ * the daily report, not decisions.
  */
 const MINUTES = 1_440;
 const MINUTE_MS = 60_000;
 
 export interface Sample {
   readonly at: number;
-  /** The fewest of this minute. */
+  /** The lowest share of active agents in this minute, in thousandths. */
   readonly activePermille: number;
-  /** The last of this minute while somebody was there. */
+  /** The last value in this minute at which agents were running. */
   readonly impedanceMs: number;
 }
 
@@ -18,7 +18,7 @@ export class History {
   readonly #sectors: number;
   readonly #active: Uint16Array;
   readonly #impedance: Uint16Array;
-  /** By sector: the minute since which it is known. */
+  /** By sector: the minute at which its history starts. */
   readonly #since: Float64Array;
   #minute = -1;
 
@@ -29,7 +29,7 @@ export class History {
     this.#since = new Float64Array(sectors).fill(Infinity);
   }
 
-  /** Figures by sector, as often as somebody has them. */
+  /** Records the current figures, indexed by sector. It may be called any number of times a minute. */
   take(now: number, active: readonly number[], members: readonly number[], impedanceMs: readonly number[]): void {
     const minute = Math.floor(now / MINUTE_MS);
     if (minute < this.#minute) return;
@@ -41,7 +41,7 @@ export class History {
       const permille = Math.floor((1_000 * active[sector]!) / Math.max(1, members[sector]!));
       if (permille === 0 && this.#since[sector] === Infinity) continue;
       this.#since[sector] = Math.min(minute, this.#since[sector]!);
-      // In its first minute it is still starting.
+      // A sector is still starting in its first minute, so keep the latest value instead of the minimum.
       const isFresh = isNew || this.#since[sector] === minute;
       this.#active[at + sector] = isFresh ? permille : Math.min(permille, this.#active[at + sector]!);
       if (impedanceMs[sector]! > 0) this.#impedance[at + sector] = Math.min(65_535, impedanceMs[sector]!);
@@ -49,7 +49,7 @@ export class History {
     }
   }
 
-  /** Oldest first; `index` counts the sectors of this coordinator. */
+  /** Returns a sector's last `minutes` samples, oldest first. `index` is its position among this coordinator's sectors. */
   of(index: number, minutes: number): readonly Sample[] {
     const samples: Sample[] = [];
     for (

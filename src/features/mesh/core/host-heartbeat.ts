@@ -1,7 +1,7 @@
 /**
- * One heartbeat for all agents of a live host: who is alive as a bitmap, and the rows that changed. Owns the fold of that into the
- * registry. A host speaks for its own agents only, and its time stamps are corrected by what is known of its clock. 30 KB/s tell
- * 30,000 agents on ten hosts; a message for each agent would be 6,000 a second.
+ * Applies a mesh host's heartbeat to the coordinator's agent registry. One heartbeat covers all of the host's agents, with a
+ * liveness bitmap and the rows that changed. For 30,000 agents on ten hosts that is 30 KB/s, where per-agent heartbeats would be
+ * 6,000 messages a second. A host can report only its own agents, and its timestamps are corrected for its clock offset.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Registry } from './registry.ts';
@@ -10,7 +10,10 @@ export type HeartbeatTaken =
   | { readonly ok: true; readonly alive: number; readonly gone: number }
   | { readonly ok: false; readonly reason: 'wrong-length' | 'row-outside' | 'old' };
 
-/** `agents[i]` is the dense id of the host's agent i; `offsetMs` is the host's clock minus ours. */
+/**
+ * Applies one heartbeat. `agents[i]` is the mesh-wide number of the host's i-th agent, and `offsetMs` is the host's clock minus
+ * the local one.
+ */
 export function takeHostHeartbeat(
   registry: Registry,
   agents: ArrayLike<number>,

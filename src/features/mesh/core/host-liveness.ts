@@ -1,6 +1,7 @@
 /**
- * Heartbeats with hosts: which are alive, how their clocks differ, and where the agents of a lost host go. Stores the
- * table `home`.
+ * The part of a mesh coordinator that exchanges heartbeats with the hosts that run its agents. It tracks which hosts are alive
+ * and how their clocks differ, and moves the agents of a lost host to the others. The table `home` stores the host of each moved
+ * cluster of agents.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { fromBase64 } from '../../../core/kernel/index.ts';

@@ -1,11 +1,11 @@
 /**
- * The room `mesh-jobs`: work that takes minutes and more. Owns each job from its assignment to its one answer, who is on call, and
- * whom to ask next. Programs are activities, so that gate, halts and crashes mean for them what they mean everywhere; people have
- * until a time to answer, and after half of what is left the next one is asked as well.
- * Durable: `job`, `person`.
+ * The `mesh-jobs` actor, for work that takes minutes or longer. It tracks each job from assignment to its single answer. A job
+ * either runs an agent's program or asks a person who is on call. A program runs as an activity, so the policy gate, halts and
+ * crash recovery apply to it. If a person has not answered after half of the remaining time, the next one is asked too. Stores
+ * the tables `job` and `person`.
  *
- *   assign ─▶ running, a program ─────────────────────────▶ done · failed · cancelled · expired
- *          └▶ waiting for a window ─▶ asked ─ answer ─▶ done        └ nobody in time ─▶ expired
+ *   assign ─▶ running (a program) ───────────────────────────────▶ done · failed · cancelled · expired
+ *          └▶ waiting for an on-call window ─▶ asked ─ answer ─▶ done, or expired without an answer in time
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
@@ -19,7 +19,7 @@ export const TELL_ACTIVITY = 'mesh-jobs.tell';
 const OPEN_MAX = 4_096;
 const ENDED_KEPT = 1_000;
 const TELL_MS = 30_000;
-/** A program that is ended for being late needs a moment. */
+/** Grace period after a job's deadline, so that a program that is being stopped can report its outcome. */
 const LATE_MS = 60_000;
 const ANSWER_CHARS_MAX = 4_000;
 
@@ -28,31 +28,31 @@ export interface Job {
   readonly text: string;
   readonly capability: string;
   readonly state: 'running' | 'waiting' | 'asked' | 'done' | 'failed' | 'expired' | 'cancelled';
-  /** Whose program it is; null: it is for a person. */
+  /** The agent whose program runs the job, or null if the job is for a person. */
   readonly agent: number | null;
-  /** All who are on call are asked at once. */
+  /** Whether to ask all on-call people at once. */
   readonly everybody: boolean;
-  /** People, in the order in which they were asked. */
+  /** The people who were asked, in order. */
   readonly asked: readonly string[];
   readonly at: Millis;
   readonly answer_by: Millis;
   readonly ended_at: Millis | null;
-  /** While a person is asked: why it may not know of it. */
+  /** The answer. In the state `asked`, it holds the error if a person could not be notified. */
   readonly answer: string;
-  /** Who answered. */
+  /** The person or agent that answered. */
   readonly by: string;
-  /** Micro-units; null: unknown. */
+  /** In millionths of the currency unit, or null if unknown. */
   readonly cost: number | null;
 }
 
-/** To the activity that runs the program of an agent. */
+/** The payload of the activity that runs an agent's program. */
 export interface JobPayload {
   readonly job: number;
   readonly agent: number;
   readonly capability: string;
   readonly text: string;
 }
-/** To the activity that lets a person know of a question. */
+/** The payload of the activity that notifies a person of a question. */
 export interface TellPayload {
   readonly job: number;
   readonly person: string;
@@ -66,7 +66,7 @@ export interface JobResult {
 
 export type JobQuestion =
   | { readonly ask: 'job'; readonly job: number }
-  /** The newest first. */
+  /** Lists jobs, newest first. */
   | { readonly ask: 'jobs'; readonly open: boolean; readonly limit: number }
   | { readonly ask: 'people'; readonly now: Millis };
 export type OnCallPerson = mesh.OnCall & { readonly isOnCall: boolean; readonly next: Millis | null };
@@ -86,7 +86,8 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     for (const job of this.#jobs.values()) {
       if (job.ended_at !== null) continue;
       this.#open += 1;
-      // A question is looked at anew. A program's outcome comes by itself, but not into a mesh that was restored from a backup.
+      // Re-evaluate a question at once. A program's outcome normally arrives by itself, but needs a timeout in case the mesh was
+      // restored from a backup.
       out.timer(keyOf(job), job.agent === null ? now : job.answer_by + LATE_MS);
     }
   }
@@ -115,7 +116,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
         const job = this.#jobs.get((data as { job: number }).job);
         if (job === undefined || job.ended_at !== null)
           return out.answer({ refused: 'the job has already ended or does not exist' });
-        if (job.agent !== null) out.cancel(keyOf(job)); // its outcome ends the job
+        if (job.agent !== null) out.cancel(keyOf(job)); // the activity's outcome ends the job
         else this.#end(job, 'cancelled', 'cancelled', '', now, out);
         return out.answer({ job: job.job });
       }
@@ -151,7 +152,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
   #assign(said: mesh.Assign, now: Millis, out: Effects): void {
     const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = said;
     if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
-    // Everybody's clock is where whoever asks now has it.
+    // Evaluate all on-call windows in the UTC offset of the latest caller.
     for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: said.offset_min });
     const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
     const job: Job = {
@@ -182,7 +183,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     out.answer({ job: number });
   }
 
-  /** Who is asked next, and when; Infinity: nobody is left. */
+  /** Returns the next person to ask and when, preferring the least busy. `at` is Infinity if no one is left. */
   #next({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
     let [person, at, least] = [null as mesh.OnCall | null, Infinity, Infinity];
     for (const each of this.#people.values()) {
@@ -194,7 +195,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     return { person, at };
   }
 
-  /** A job for people: whom to ask now, and when to look again. */
+  /** Expires an overdue job, or asks the next person and sets the timer for the following check. */
   #look(job: Job | undefined, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
     if (job.agent !== null) return this.#end(job, 'expired', 'the job did not report a result', '', now, out);
@@ -218,7 +219,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     out.perform(`tell/${job.job}/${person.name}`, { name: TELL_ACTIVITY, kind: 'once', payload, ...times, scopes: [] });
   }
 
-  /** A question that did not reach its person is shown as one. */
+  /** Handles the outcome of a notification. A failure is recorded in the job, so that it is visible. */
   #told(key: string, outcome: Outcome, out: Effects): void {
     const [, number, person] = key.split('/') as [string, string, string];
     const job = this.#jobs.get(Number(number));

@@ -1,4 +1,7 @@
-/** The timing of one operation: when its votes are due, when to decide, what to decide, and T. */
+/**
+ * The vote on one two-phase operation of a fleet's members, which prepare, vote, and then all commit at a target time T. The
+ * mesh's root uses a `Ballot` to work out when votes are due, when to decide, whether to commit, and T itself.
+ */
 import { QUORUM, trinaryQuorum } from '../quorum.ts';
 import { driftMs } from './link.ts';
 import { type Plan, TIMEOUT_MS } from './messages.ts';
@@ -9,14 +12,14 @@ const MARGIN_MS = 100;
 const DECIDE_AHEAD_MS = 5_000;
 /** How long members wait for a decision after the root's own time limit. */
 const EXPIRY_GRACE_MS = 5_000;
-/** The least time that members beyond the quorum are given, with and without a prediction. */
+/** The minimum wait for stragglers once the quorum is met, with and without a latency prediction. */
 const STRAGGLER_MS = 250;
 const COLD_STRAGGLER_MS = 1_000;
 
 type Terms = NonNullable<BeginRecord['terms']>;
 
 export interface Forecast {
-  /** From now until the last predicted vote is at the root. */
+  /** The time from now until the last vote is predicted to reach the root. */
   readonly leadMs: number;
   readonly isCold: boolean;
 }
@@ -24,7 +27,7 @@ export interface Forecast {
 export interface VoteCount {
   readonly invited: number;
   readonly prepared: number;
-  /** Neither prepared nor out of the operation. */
+  /** Members that have neither prepared nor dropped out. */
   readonly pending: number;
 }
 
@@ -41,7 +44,7 @@ export class Ballot {
   readonly #driftMs: number;
   #metAt: number | undefined;
 
-  /** `reachMs`: what a decision needs to be stored and to reach the slowest host. */
+  /** `reachMs` is the time needed to store a decision and deliver it to the slowest host. */
   constructor(run: string, terms: Terms, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
     const { at = null, askedAt, timeoutMs, marginMs = MARGIN_MS } = terms;
     this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
@@ -60,7 +63,7 @@ export class Ballot {
     this.plan = { type: 'plan', run, payload, votesBy, at, expiresAt, commitTimeoutMs: timeoutMs ?? TIMEOUT_MS };
   }
 
-  /** null: keep waiting. */
+  /** Returns the decision, or null to keep waiting. */
   verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
     const { at, votesBy } = this.plan;
     const tally = `${prepared} of ${invited} members prepared`;
