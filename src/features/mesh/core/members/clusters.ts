@@ -1,6 +1,6 @@
 /**
- * The clusters of one sector, their leads, and their circuit breakers. A cluster holds members of one host, because those tend to fail
- * together.
+ * Groups the mesh members of one node (a "sector") into clusters, elects each cluster's lead member, and keeps a circuit breaker
+ * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together.
  */
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
 import { CLUSTER, opens, SECTOR } from '../breakers.ts';
@@ -13,13 +13,13 @@ interface ClusterMember {
   readonly quarantine: object | null;
 }
 
-/** A cluster or a sector. */
+/** The circuit breaker of a cluster or a sector. */
 export class FailureDomain {
   readonly name: string;
   /** When a tripped breaker becomes half-open; null while it is closed. */
   openUntil: number | null = null;
   readonly #rules: typeof CLUSTER;
-  /** Made at the first fault. */
+  /** Created at the first fault. */
   #breaker: CircuitBreaker | null = null;
 
   constructor(name: string, rules: typeof CLUSTER) {
@@ -31,11 +31,11 @@ export class FailureDomain {
     return this.#breaker?.state(Math.floor(now)) ?? 'closed';
   }
 
-  /** Counts the calls of one operation. True if that opens a closed breaker. */
+  /** Counts the calls of one operation. Returns true if that opens a closed breaker. */
   record(calls: readonly { readonly isFault: boolean }[], now: number): boolean {
     const failed = calls.filter(({ isFault }) => isFault).length;
     if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
-    // One good probe closes the breaker, so it must not hide a bad one of the same operation.
+    // One successful probe closes the breaker, so ignore the successes if a probe of the same operation failed.
     const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
     const at = Math.floor(now);
     const hasOpened = opens(this.#breaker, succeeded, failed, at);
@@ -61,7 +61,7 @@ export class Cluster extends FailureDomain {
   readonly members: ClusterMember[] = [];
 }
 
-/** The member with the fewest recent faults that is not quarantined; among equals, the first. */
+/** Returns the member with the fewest recent faults that is not quarantined. The first one wins a tie. */
 export function electLead<T extends ClusterMember>(members: readonly T[]): T | undefined {
   let lead: T | undefined;
   for (const member of members) if (member.quarantine === null && member.faults < (lead?.faults ?? Infinity)) lead = member;
@@ -83,7 +83,7 @@ export class Clusters {
     return [...this.#byHost.values()].flat();
   }
 
-  /** The cluster that the host's next member joins. */
+  /** Returns the cluster that the host's next member joins, opening a new one if the last is full. */
   vacancy(host: string): Cluster {
     const clusters = this.#byHost.get(host) ?? [];
     this.#byHost.set(host, clusters);
@@ -99,13 +99,13 @@ export class Clusters {
     if (clusters.length === 0) this.#byHost.delete(host);
   }
 
-  /** The stricter of the cluster's breaker and the sector's. */
+  /** Returns the stricter of the states of the cluster's breaker and the sector's. */
   breaker(cluster: Cluster, now: number): BreakerState {
     const [own, sector] = [cluster.state(now), this.sector.state(now)];
     return own === 'closed' || sector === 'open' ? sector : own;
   }
 
-  /** Those that the breakers let through. Behind a half-open breaker, the lead probes for its cluster. */
+  /** Returns the members that the breakers let through. Behind a half-open breaker, only the lead is admitted, as a probe. */
   admit<T extends ClusterMember>(members: readonly T[], now: number): T[] {
     return [...groupByCluster(members)].flatMap(([cluster, selected]) => {
       const state = this.breaker(cluster, now);

@@ -1,6 +1,7 @@
 /**
- * Opens, replaces and ends links. The lower tier names a session, the upper tier accepts it under a name of its own, and a frame
- * counts only if it carries both, so a frame of an earlier session is never taken for a new one.
+ * Opens, replaces and closes the links between the tiers of a fleet's mesh (member host, node coordinator, root). The lower tier
+ * chooses a session id, and the upper tier accepts it with an id of its own. A frame counts only if it carries both, so a frame
+ * of an earlier session is never mistaken for a new one.
  */
 import { Link, LINK_TIMEOUT_MS } from './link.ts';
 import type { MachineOptions } from './machines.ts';
@@ -12,7 +13,7 @@ export interface UplinkListener<In> {
   message(message: In, now: number): void;
 }
 
-/** The lower tier's end. It connects again whenever the link is lost. */
+/** The lower tier's end of a link. It reconnects whenever the link is lost. */
 export class Uplink<Out, In> {
   link: Link<Out>;
   readonly #options: MachineOptions;
@@ -25,7 +26,7 @@ export class Uplink<Out, In> {
     this.link = this.#open();
   }
 
-  /** Dropped while there is no link: the listener sends its state again on `up`. */
+  /** Drops the message while there is no link, because the listener resends its state on `up`. */
   send(message: Out): void {
     if (this.link.isReady) this.link.send(message);
   }
@@ -65,10 +66,12 @@ export interface DownlinkListener {
   message(peer: string, message: unknown, now: number): void;
 }
 
-/** The upper tier's ends, by the driver's name for each peer. */
+/** The upper tier's ends of its links, keyed by the name that the transport gives each peer. */
 export class Downlinks<Out> {
   readonly links: Map<string, Link<Out>> = new Map();
-  /** Accepted but not yet confirmed, so that a stale greeting cannot replace a working link. */
+  /**
+   * Links that are accepted but not yet confirmed. They are kept apart so that a stale handshake cannot replace a working link.
+   */
   readonly #opening = new Map<string, Link<Out>>();
   readonly #options: MachineOptions;
   readonly #listener: DownlinkListener;

@@ -1,6 +1,7 @@
 /**
- * The middle tier: one for each node. It keeps the node's members, takes part in operations for them, and passes callers' requests
- * to the root. A root of its own conducts the operations that are limited to this sector.
+ * The middle tier of a fleet's mesh, between the member hosts and the root. Each node has one coordinator, and the node's members
+ * are its "sector". It keeps the member list, takes part in two-phase operations on the members' behalf, and forwards callers'
+ * requests to the root. Operations that are limited to this sector are run by an embedded root.
  */
 import { classOfImpedance } from '../classes.ts';
 import { electLead } from './clusters.ts';
@@ -16,7 +17,10 @@ import { SectorStore } from './sector-store.ts';
 import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
 import { isFrame, isHostMessage } from './validate.ts';
 
-/** Members that join one by one cause at most one census in this time. The link's pings wake the coordinator to send it. */
+/**
+ * The minimum interval between reports of the sector's size, for members that join one by one. It needs no timer, because the
+ * link's pings wake the coordinator.
+ */
 const CENSUS_MS = 1_000;
 
 interface RootConnection {
@@ -31,10 +35,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   readonly #remote: RootConnection | undefined;
   #local: (RootConnection & { readonly root: Root }) | undefined;
   #sizes: SectorSizes = [];
-  /** The size that the present root has been told, and when. */
+  /** The sector size last reported to the current root, and when. */
   #census: { readonly members: number; readonly at: number } | undefined;
   #isRetired = false;
-  /** The answers to changes that are being stored. */
+  /** Replies that wait until their changes are stored. */
   readonly #held: (() => void)[] = [];
   #effects: CoordinatorEffect[] = [];
 
@@ -163,7 +167,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
-        // Never held for a write: the caller must get it while there is no root, to know that it has to ask again.
+        // Answer at once, without waiting for a write: the caller needs the reply while there is no root, to know that it must
+        // retry.
         for (const survey of requests.disconnect(now))
           if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
           else this.#survey(survey, now, this.#sector.emit);
@@ -179,7 +184,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return (this.#local ??= { ...this.#connect(), root: new Root({ incarnation: `${incarnation}.local` }, node) });
   }
 
-  /** Carries frames between this coordinator and its own root. False if there were none. */
+  /** Carries frames between this coordinator and its embedded root. Returns false if there were none. */
   #exchangeLocally(now: number): boolean {
     if (this.#local === undefined) return false;
     const { uplink, root } = this.#local;
@@ -218,7 +223,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'release':
         return this.#forget(message.run);
       case 'survey': {
-        const { link } = uplink; // a later link may use the same query for another survey
+        const { link } = uplink; // reply on this link only; a later one may reuse the query number
         return this.#survey(message, now, ({ query, members: all, sectors }) => {
           for (const members of chunks(all)) link.send({ type: 'members', query, members, isLast: false });
           link.send({ type: 'members', query, members: [], sectors, isLast: true });

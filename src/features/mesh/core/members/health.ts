@@ -1,4 +1,7 @@
-/** The health of the whole mesh, computed from its sectors' counts, and the operations that it admits. */
+/**
+ * Computes the health of a fleet's mesh from the member counts of its sectors (one per node), and decides whether an operation
+ * may start while the mesh is degraded.
+ */
 import { isMeshOpen } from '../breakers.ts';
 import { allowedIn, modeOf, RESTRICTIONS } from '../modes.ts';
 import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from './types.ts';
@@ -14,7 +17,7 @@ export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, '
   return { mode: modeOf(members === 0 ? 1 : active / members), members, active, breaker: isOpen ? 'open' : 'closed' };
 }
 
-/** Why the operation may not start, or null. An operation without a priority always may. */
+/** Returns why the operation may not start, or null if it may. An operation without a priority is always admitted. */
 export function admissionRefusal(
   request: Pick<ActRequest, 'priority' | 'approvedBy' | 'members' | 'labels'>,
   invited: number,
@@ -28,18 +31,21 @@ export function admissionRefusal(
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
   if (allowed.ok) return null;
-  // An action is for an instant, so it is not queued.
+  // An action has a target time, so it is rejected where the mode would otherwise queue it.
   const { queuesBelow } = RESTRICTIONS[mode];
   if (priority < queuesBelow) return `the mesh is in mode ${mode}: priority ${priority} is too low; use at least ${queuesBelow}`;
   return allowed.why.replace('--yes', 'approvedBy, or --yes');
 }
 
-/** The last known size of each sector. Coordinators keep a copy, from which a new root learns what was lost with the old one. */
+/**
+ * The root's record of the last known size of each sector. Coordinators keep a copy, so that a new root also knows about sectors
+ * that were lost along with the old root.
+ */
 export class Census {
   readonly #sizes = new Map<string, { readonly members: number; forgetAt: number }>();
   #hasChanged = false;
 
-  /** `known`: the copy that the node has from an earlier root. */
+  /** Records a node's member count. `known` is the node's copy of the sizes from an earlier root. */
   hear(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
     for (const [other, size] of known)
       if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
@@ -58,7 +64,7 @@ export class Census {
       if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) size.forgetAt = -Infinity;
   }
 
-  /** The sizes, if they have changed since the last call. */
+  /** Returns the sizes if they have changed since the last call, otherwise null. */
   poll(now: number): [string, number][] | null {
     for (const [node, { forgetAt }] of this.#sizes) if (now >= forgetAt) this.#hasChanged = this.#sizes.delete(node);
     if (!this.#hasChanged) return null;
@@ -66,7 +72,7 @@ export class Census {
     return Array.from(this.#sizes, ([node, { members }]) => [node, members]);
   }
 
-  /** The sectors with members that have not answered. */
+  /** Returns a health report for each non-empty sector that has not answered. */
   unreachable(hasAnswered: (node: string) => boolean): SectorHealthReport[] {
     const none = { reachable: false, active: 0, quarantined: 0, clusters: 0, breaker: 'closed', trippedClusters: [] } as const;
     return [...this.#sizes]

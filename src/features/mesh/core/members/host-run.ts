@@ -1,4 +1,8 @@
-/** One operation in a member host: when each member prepares, whether it commits at T, and what it reports. */
+/**
+ * One two-phase operation inside a member host, the process that runs members of a fleet's mesh. It schedules each member's
+ * `prepare`, sends their votes to the node's coordinator, has them commit at the target time T or abort, and reports the
+ * outcomes.
+ */
 import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
 import type { HostEffect, HostInput, HostOperation } from './machines.ts';
@@ -29,16 +33,19 @@ interface Batch {
 export class HostRun {
   readonly operation: HostOperation;
   readonly #participants = new Map<string, Participant>();
-  /** Those that have not started, the earliest last. */
+  /** The members that have not started preparing, with the earliest start last. */
   readonly #queue: Participant[];
   readonly #aborts = new Map<string, string[]>();
   readonly #commitTimeoutMs: number;
   readonly #commitLeadMs: number;
   /** Prepared members that have not been told to commit. */
   #ready: Participant[] = [];
-  /** A large batch that is worked out before T: at T, each pass over it would delay the commits of every host on the machine. */
+  /**
+   * A large batch that is assembled before T, because iterating over it at T would delay the commits of every host on the
+   * machine.
+   */
   #staged: Batch | null = null;
-  /** Told to commit. For the same reason, their `phase` is updated only when it is next needed. */
+  /** Batches that were told to commit. Their members' `phase` is updated lazily, which also avoids iterating at T. */
   readonly #told: Batch[] = [];
   #isCommitting = false;
   #send: (message: HostToSector) => void;
@@ -46,7 +53,7 @@ export class HostRun {
   #boundMs = 0;
   /** `open`: no decision yet. `armed`: it will commit at T. `closing`: it only waits for calls to return. */
   #phase: 'open' | 'armed' | 'closing' = 'open';
-  /** When the present phase ends. */
+  /** When the current phase ends. */
   #until: number;
   #prepared = 0;
   #declined = 0;
@@ -90,7 +97,7 @@ export class HostRun {
     this.#boundMs = decision.boundMs + clock.boundMs + driftMs(at - now);
   }
 
-  /** The link is gone, and with it any use for a report. A decision that is in hand is still carried out. */
+  /** Called when the link is lost. No report is sent any more, but a decision that has already arrived is still carried out. */
   detach(now: number): void {
     this.#send = () => {};
     if (this.#phase === 'open') this.#close('missed', 'the connection to the coordinator was lost', false, now);
@@ -215,7 +222,10 @@ export class HostRun {
     }
   }
 
-  /** Withdraws every member that has not been told to commit. `wasAwaited`: an overdue `prepare` is the member's fault. */
+  /**
+   * Withdraws every member that has not been told to commit. With `wasAwaited`, an overdue `prepare` counts as the member's
+   * fault.
+   */
   #close(outcome: MemberOutcome, reason: string, wasAwaited: boolean, now: number): void {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
@@ -227,7 +237,7 @@ export class HostRun {
       if (!isUncommitted(member)) continue;
       const isBusy = member.phase === 'preparing';
       this.#withdraw(member, outcome, reason);
-      // Its `abort` may wait for a `prepare` that never returns.
+      // Do not wait for its `abort`, which may be blocked by a `prepare` that never returns.
       if (isBusy) this.#finish(member);
     }
   }
@@ -249,7 +259,7 @@ export class HostRun {
   }
 }
 
-/** A conflict says something about the action, so it is not the member's fault. */
+/** A conflict is a problem with the action, so it does not count as the member's fault. */
 function failureKind({ conflict }: Extract<HostInput, { type: 'threw' }>): Pick<HostResult, 'fault' | 'conflict'> {
   return conflict === undefined ? { fault: 'threw' } : { conflict };
 }
@@ -258,7 +268,7 @@ function isUncommitted({ phase }: Participant): boolean {
   return phase === 'waiting' || phase === 'preparing' || phase === 'prepared';
 }
 
-/** To microseconds, which keeps reports short. Adding zero removes a negative zero. */
+/** Rounds to microseconds, which keeps reports short. Adding zero removes a negative zero. */
 function round(ms: number): number {
   return Math.round(ms * 1000) / 1000 + 0;
 }

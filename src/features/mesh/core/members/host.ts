@@ -1,4 +1,7 @@
-/** The lowest tier: the members of one process or connection. It keeps them joined and runs their part of each operation. */
+/**
+ * The lowest tier of a fleet's mesh: the members of one process or connection. It keeps them registered with the node's
+ * coordinator, also across reconnects, and runs their part of each two-phase operation.
+ */
 import { earliest, Uplink } from './connections.ts';
 import { HostRun } from './host-run.ts';
 import { chunks } from './link.ts';
@@ -11,7 +14,7 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
   readonly #commitLeadMs: number;
   readonly #members = new Map<string, MemberSpec>();
   readonly #runs = new Map<string, HostRun>();
-  /** Changes that the coordinator has not been told. Departures are sent first, so a name can leave and join again. */
+  /** Membership changes not yet sent to the coordinator. Departures are sent first, so a name can leave and join again. */
   readonly #joining = new Set<string>();
   #leaving: string[] = [];
   #effects: HostEffect[] = [];

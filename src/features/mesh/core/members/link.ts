@@ -1,6 +1,7 @@
 /**
- * One session between two tiers. It turns frames that may be lost, repeated or reordered into messages that arrive once and in
- * order, and measures the delay and the peer's clock with pings.
+ * A reliable session between two tiers of a fleet's mesh (member host, node coordinator, root). It turns frames that may be lost,
+ * duplicated or reordered into messages that arrive once and in order. It also measures the latency and the peer's clock offset
+ * with pings.
  */
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import { ClockBound, type ClockEstimate, DRIFT_PPM } from '../clock-bound.ts';
@@ -13,20 +14,20 @@ const PINGS_KEPT = 8;
 const QUICK_PINGS = 4;
 const RETRANSMIT_MS_MIN = 30;
 const RETRANSMIT_MS_MAX = 2_000;
-/** A peer that is only busy should not get a whole backlog twice. */
+/** Limits a retransmission, so that a peer that is merely busy does not get the whole backlog twice. */
 const RETRANSMIT_FRAMES_MAX = 16;
-/** A smaller offset that the bound does not tell from zero is noise, as between two processes of one machine. */
+/** A smaller offset that is also within its error bound is treated as zero, as between two processes on one machine. */
 const SAME_CLOCK_MS = 2;
 const MEMBERS_PER_MESSAGE = 250;
 
-/** Splits a list so that no frame is large. An empty list gives no part. */
+/** Splits a list so that no frame is large. An empty list gives no chunks. */
 export function chunks<T>(items: readonly T[]): T[][] {
   const parts: T[][] = [];
   for (let from = 0; from < items.length; from += MEMBERS_PER_MESSAGE) parts.push(items.slice(from, from + MEMBERS_PER_MESSAGE));
   return parts;
 }
 
-/** The most by which two clocks drift apart in this time. */
+/** Returns the most that two clocks can drift apart in this time. */
 export function driftMs(durationMs: number): number {
   return (Math.max(0, durationMs) * DRIFT_PPM) / 1_000_000;
 }
@@ -51,7 +52,9 @@ export class Link<Out> {
   #pingAt = -Infinity;
   #retransmitAt = Infinity;
   #retries = 0;
-  /** Counted in pings sent, so that a stall of this process does not count against the peer. */
+  /**
+   * The time since the peer's last frame. It advances only when a ping is sent, so a local stall does not count against the peer.
+   */
   #silentMs = 0;
 
   constructor(session: string, accepted: string | undefined, timeoutMs: number) {
@@ -69,7 +72,7 @@ export class Link<Out> {
     return this.#silentMs > this.#timeoutMs;
   }
 
-  /** The peer's clock minus ours. */
+  /** Returns the peer's clock minus the local one. */
   clock(now: number): ClockEstimate {
     const measured = this.#clock.at(now) ?? { offsetMs: 0, boundMs: 0 };
     const size = Math.abs(measured.offsetMs);
@@ -80,7 +83,7 @@ export class Link<Out> {
     this.#unacknowledged.push(message);
   }
 
-  /** Returns the messages that are now in order. */
+  /** Processes a frame, and returns the messages that can now be delivered in order. */
   receive(frame: Frame, now: number): unknown[] {
     this.#silentMs = 0;
     if (frame.ping !== undefined) this.#pongs.push([frame.ping, now]);
@@ -150,7 +153,7 @@ export class Link<Out> {
     if (this.#trips.length < QUICK_PINGS) this.#pingAt = -Infinity;
     const sorted = this.#trips.toSorted((a, b) => a - b);
     this.delayMs = sorted[(sorted.length - 1) >> 1]! / 2;
-    // One stall among the kept pings is ignored.
+    // The slowest of the recent round trips is ignored as an outlier.
     this.slowDelayMs = sorted.at(sorted.length > QUICK_PINGS ? -2 : -1)! - sorted[0]! / 2;
   }
 }

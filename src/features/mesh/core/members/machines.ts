@@ -1,4 +1,9 @@
-/** How the three state machines are driven: their options, inputs and effects. */
+/**
+ * The options, inputs and effects of the three state machines of a fleet's mesh: `MemberHost` (the members of one process),
+ * `Coordinator` (one node, whose members form a "sector") and `Root` (the whole mesh). Together they run two-phase operations in
+ * which members prepare and then commit at a target time T. The machines do no I/O; a driver connects them to timers, transports
+ * and storage.
+ */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
@@ -16,26 +21,29 @@ export interface Machine<Input, Effect> {
 }
 
 export interface MachineOptions {
-  /** Different for every machine that is ever created, such as a random id. */
+  /** Unique for every machine that is ever created, such as a random id. */
   readonly incarnation: string;
   /** How long a link may be silent before it counts as lost. Default 10,000. */
   readonly linkTimeoutMs?: number;
 }
 
-/** Write each given part unless the operation already has it, then answer with every part that it has. No parts: only read. */
+/**
+ * Asks the driver to write each given record unless the operation already has it, and then to reply with all of the operation's
+ * records. Without records, it only reads.
+ */
 export interface StoreEffect {
   readonly type: 'store';
   readonly id: string;
   readonly records: OperationRecords;
 }
 
-/** Exactly one for each `StoreEffect`. The machine retries after a failure. */
+/** The driver's reply, exactly one for each `StoreEffect`. The machine retries after a failure. */
 export type StoreInput =
   | { readonly type: 'stored'; readonly id: string; readonly records: OperationRecords }
   | { readonly type: 'store-failed'; readonly id: string; readonly message: string };
 
 export interface HostOptions extends MachineOptions {
-  /** How long before T the `commit` effect comes, for members that wait for T themselves. Default 0. */
+  /** How long before T the `commit` effect is emitted, for members that wait for T themselves. Default 0. */
   readonly commitLeadMs?: number;
 }
 
@@ -57,7 +65,9 @@ export type HostInput =
       readonly calledAt?: number;
       readonly conflict?: ConflictType | undefined;
     }
-  /** A halt, policy or budget kept `prepare` or `commit` from being called. `missed`: T had passed instead. Neither is a fault. */
+  /**
+   * A halt, policy or budget prevented the call to `prepare` or `commit`, or, with `missed`, T had passed. Neither is a fault.
+   */
   | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string; readonly missed?: boolean }
   /** `abort` returned or threw. */
   | { readonly type: 'aborted'; readonly run: string; readonly name: string };
@@ -72,15 +82,17 @@ export interface HostOperation {
 
 export type HostEffect =
   | { readonly type: 'send'; readonly frame: Frame }
-  /** The coordinator has these members. Repeated after a reconnection. */
+  /** The coordinator has registered these members. Repeated after a reconnection. */
   | { readonly type: 'joined'; readonly names: readonly string[] }
   /** Another member of the node has each of these names, so they did not join. */
   | { readonly type: 'name-taken'; readonly names: readonly string[] }
   /** Answer for each name with `prepared`, `threw` or `refused`. `at` is T on this clock, if it is known yet. */
   | { readonly type: 'prepare'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number | null }
-  /** A hint that needs no answer: a `commit` with this same array will probably follow at T. Never with a `commitLeadMs`. */
+  /**
+   * A hint that needs no answer: a `commit` with this same array will probably follow at T. Not emitted if `commitLeadMs` is set.
+   */
   | { readonly type: 'stage'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number }
-  /** It is T, which is `at` on this clock. Answer for each name with `committed`, `threw` or `refused`. */
+  /** Commit now; `at` is T on the local clock. Answer for each name with `committed`, `threw` or `refused`. */
   | {
       readonly type: 'commit';
       readonly operation: HostOperation;
@@ -89,7 +101,10 @@ export type HostEffect =
       /** Answers should be held until then, so that processing them takes no CPU from hosts that are still committing. */
       readonly quietUntil: number;
     }
-  /** Once for a member that was told to prepare and did not commit; its `prepare` may still run. Answer with `aborted`. */
+  /**
+   * Emitted once for a member that was told to prepare and did not commit. Its `prepare` may still be running. Answer with
+   * `aborted`.
+   */
   | { readonly type: 'abort'; readonly operation: HostOperation; readonly names: readonly string[]; readonly reason: string }
   /** No effect of this operation follows, and later answers are ignored. */
   | { readonly type: 'finished'; readonly operation: HostOperation };
@@ -98,7 +113,7 @@ export interface CoordinatorOptions extends MachineOptions {
   readonly node: string;
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;
-  /** The text that replaces a member's error in a quarantine that this operation causes. Null keeps the error. */
+  /** Returns the text to use instead of a member's error when this operation causes a quarantine, or null to keep the error. */
   readonly redactReason?: (operation: string) => string | null;
 }
 
@@ -111,21 +126,24 @@ export type CoordinatorInput =
   | { readonly type: 'root-changed' }
   /** The node is stopping on purpose, so its members are not to count as lost. */
   | { readonly type: 'retire' }
-  /** Optional, and before any frame: what the sector had stored. From then on it stores its changes. */
+  /**
+   * Restores the sector's stored state, and makes the coordinator store its changes from then on. Optional; send it before any
+   * frame.
+   */
   | { readonly type: 'restore'; readonly record: SectorRecord | null }
   | { readonly type: 'sector-stored'; readonly error?: string }
   /**
-   * Answered by one `result` or `failed`, also across a change of root; until then, another `act` with the id is ignored.
-   * `local`: this sector only, without the root.
+   * Starts an operation. It is answered by one `result` or `failed`, even across a change of root; until then, another `act` with
+   * the same id is ignored. With `local`, it covers only this sector and bypasses the root.
    */
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
   | { readonly type: 'cancel'; readonly id: string }
   /** Aborts an undecided operation that has members here, even if another node started it. */
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
-  /** The calls of a gather, for the breakers. */
+  /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
-  /** Without a root, it covers only this sector. */
+  /** A member query. Without a root, it covers only this sector. */
   | SurveyRequest
   | StoreInput;
 
@@ -149,7 +167,7 @@ export type RootInput =
   | { readonly type: 'frame'; readonly node: string; readonly frame: Frame }
   /** The nodes that are alive. An operation waits for their coordinators to connect, and stops waiting for a node that is removed. */
   | { readonly type: 'nodes'; readonly nodes: readonly string[] }
-  /** Optional: the store has this operation without a result. Coordinators also name those that they take part in. */
+  /** Optional: the store has this operation without a result. Coordinators also report their unfinished operations. */
   | { readonly type: 'recover'; readonly id: string }
   | StoreInput;
 

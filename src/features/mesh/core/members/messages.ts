@@ -1,4 +1,8 @@
-/** What the three tiers send each other. A time is on the sender's clock unless it says otherwise. */
+/**
+ * The messages between the three tiers of a fleet's mesh: member hosts, node coordinators ("sectors") and the root. They carry
+ * two-phase operations, in which members prepare and then commit at a target time T. `run` identifies one attempt at an
+ * operation. Times are on the sender's clock unless noted.
+ */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type {
   ActCounts,
@@ -16,14 +20,14 @@ import type {
 export const TIMEOUT_MS = 60_000;
 /** Votes are sent at most this often, except the last. */
 export const VOTE_INTERVAL_MS = 10;
-/** A longer error message is cut, and says so. */
+/** A longer error message is truncated, with a note of its full length. */
 export const REASON_LENGTH_MAX = 1_000;
 
-/** The unit of transport. Drivers pass it on unread, and may lose, repeat or reorder it. */
+/** The unit of transport. The transport does not inspect it, and may lose, duplicate or reorder it. */
 export interface Frame {
   /** Chosen by the lower tier for each connection attempt. */
   readonly session: string;
-  /** Chosen by the upper tier in its answer; absent until the lower tier has heard it. */
+  /** Chosen by the upper tier in its reply. Absent until the lower tier has received it. */
   readonly accepted?: string;
   /** The upper tier does not know this session. */
   readonly reset?: true;
@@ -36,7 +40,7 @@ export interface Frame {
   readonly pong?: readonly [number, number, number];
 }
 
-/** Running totals: a later one replaces an earlier one. */
+/** Running vote totals. A later message replaces an earlier one. */
 export interface Votes {
   readonly type: 'votes';
   readonly run: string;
@@ -46,7 +50,7 @@ export interface Votes {
 }
 
 export interface HostResult extends Omit<MemberResult, 'node'> {
-  /** Its code threw, or did not return in time. */
+  /** Set if the member's code threw or did not return in time. */
   readonly fault?: 'threw' | 'hung';
 }
 
@@ -78,18 +82,19 @@ export type SectorToHost =
   | Prepare
   | ({ readonly type: 'decide'; readonly run: string; readonly boundMs: number } & DecisionRecord);
 
+/** A sector's reply to an invitation: how many of its members take part, and how much time they need. */
 export interface Offer {
   readonly type: 'offer';
   readonly run: string;
   readonly invited: number;
   readonly quarantined: number;
-  /** The requested names that it has, if the selection is by name. */
+  /** If the selection is by name, the requested names that this sector has. */
   readonly found: readonly string[];
   /** Whether the prepare time of some member is not known. */
   readonly isCold: boolean;
-  /** From the plan's arrival at the coordinator until the last predicted vote is there. */
+  /** The time from the plan's arrival at the coordinator until the last vote is predicted to reach it. */
   readonly leadMs: number;
-  /** What a decision needs from the coordinator to its slowest host. */
+  /** The time that a decision takes from the coordinator to its slowest host. */
   readonly downMs: number;
   readonly health?: SectorCounts;
 }
@@ -102,12 +107,12 @@ export interface Resumed {
   readonly state: { readonly offer: Offer; readonly hasPlan: boolean; readonly shiftMs: number } | null;
 }
 
-/** `at` is on the clock of the root that began the operation, which is the sender's if `isOwn`. */
+/** The root's decision. `at` is on the clock of the root that began the operation; `isOwn` is true if that is the sender. */
 export interface Decide extends DecisionRecord {
   readonly type: 'decide';
   readonly run: string;
   readonly isOwn: boolean;
-  /** That clock minus the sender's, if the sender has taken over the vote. */
+  /** The first root's clock minus the sender's, if the sender has taken over the vote. */
   readonly shiftMs?: number | undefined;
   /** Asks for a report that only counts the members that followed the decision within this window. */
   readonly summaryWindowMs?: number | undefined;
@@ -122,7 +127,7 @@ export interface Plan {
   readonly payload: Json;
   /** When the votes should be at the root. */
   readonly votesBy: number;
-  /** Sent by a later root. The times are still on the first root's clock. */
+  /** True if a later root sent it. The times are still on the first root's clock. */
   readonly isResumed?: boolean;
   readonly at: number | null;
   readonly expiresAt: number;
@@ -131,7 +136,10 @@ export interface Plan {
 
 export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 
-/** `query` numbers a question on its link. A long list is sent in several messages, before the one that ends it. */
+/**
+ * Messages from a coordinator to the root. `query` identifies a member query on its link. A long list is split over several
+ * messages, and a final message ends it.
+ */
 export type SectorToRoot =
   | { readonly type: 'act'; readonly request: ActRequest }
   | { readonly type: 'cancel'; readonly id: string; readonly reason?: string }

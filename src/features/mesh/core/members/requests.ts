@@ -1,4 +1,7 @@
-/** What callers on one node have asked of a root. Operations are asked for again whenever a root connects. */
+/**
+ * The pending requests from one node's callers to the root of a fleet's mesh: operations (`act`) and member queries (`survey`).
+ * Operations are resent whenever a root connects, and time out if none does.
+ */
 import type { CoordinatorEffect } from './machines.ts';
 import { type RootToSector, type SectorToRoot, TIMEOUT_MS } from './messages.ts';
 import type { RootLink } from './sector-run.ts';

@@ -1,10 +1,13 @@
-/** Builds an operation's result from its stored records and the sectors' reports. */
+/**
+ * Builds the result of a two-phase operation of a fleet's members from its stored records and the reports of the sectors (one per
+ * node).
+ */
 import type { OutcomeCounts } from './messages.ts';
 import type { ActResult, BeginRecord, DecisionRecord, MemberResult } from './types.ts';
 
 export interface SectorReport {
   readonly report: readonly MemberResult[];
-  /** The members that the sector counted instead of listing them. */
+  /** Counts for the members that the sector summarized instead of listing them. */
   readonly summary: OutcomeCounts | undefined;
 }
 
@@ -12,7 +15,7 @@ export function countReported({ report, summary }: SectorReport): number {
   return report.length + (summary?.invited ?? 0);
 }
 
-/** Whether a member did anything but follow the decision in time. */
+/** Whether a member did anything other than follow the decision in time. Such members are always listed individually. */
 export function isException({ outcome, lateMs, reason }: MemberResult, windowMs: number, decisionReason: string): boolean {
   return outcome === 'committed' ? Math.abs(lateMs ?? Infinity) > windowMs : outcome !== 'aborted' || reason !== decisionReason;
 }

@@ -1,6 +1,9 @@
 /**
- * One operation at the root: invite, store the beginning, collect votes, store the decision, collect reports, store the result.
- * The store's answer always prevails, so a later root can safely take over the vote. It does so on the first root's clock.
+ * One two-phase operation at the root of a fleet's mesh. The root invites the sectors (one per node), stores a begin record,
+ * collects the members' votes, stores the decision, collects the reports and stores the result.
+ *
+ * Each record is written once and the stored version always wins, so a later root can safely take over the vote. It keeps using
+ * the first root's clock.
  */
 import { sha256Hex, sortedJson } from '../../../../core/kernel/index.ts';
 import { Ballot } from './ballot.ts';
@@ -26,7 +29,7 @@ const EXTRA_MS_MAX = 10_000;
 /** What the operations of one root share. */
 export interface RootContext {
   readonly sectors: Downlinks<RootToSector>;
-  /** Set for a coordinator's own root, which may conduct only that sector. */
+  /** Set if this root is embedded in a coordinator, in which case it may run operations only on that node. */
   readonly onlyNode: string | undefined;
   readonly census: Census;
   /** The recent peak of the store's latency. */
@@ -39,6 +42,7 @@ export interface RootContext {
   emit(effect: StoreEffect): void;
 }
 
+/** One sector's part in the operation. */
 interface Part {
   offer: Offer | undefined;
   invited: number;
@@ -46,12 +50,12 @@ interface Part {
   declined: number;
   report: MemberResult[];
   summary: OutcomeCounts | undefined;
-  /** Its coordinator has restarted, and knows nothing of the operation. */
+  /** Set if its coordinator has restarted and no longer knows the operation. */
   isForgotten: boolean;
 }
 
 export class RootOperation {
-  /** The run that sectors know it by. It changes if another root began the operation. */
+  /** The id by which sectors know this attempt. It changes if another root turns out to have begun the operation. */
   run: string;
   isDone = false;
   readonly #root: RootContext;
@@ -60,7 +64,7 @@ export class RootOperation {
   readonly #parts = new Map<string, Part>();
   /** The digest of each calling node's request. */
   readonly #callers = new Map<string, string>();
-  /** Runs that sectors hold under this id. */
+  /** Attempts at this operation that sectors still hold, and that must be released. */
   readonly #held: [node: string, run: string][] = [];
   #asked: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
   #phase: 'storing' | 'inviting' | 'resuming' | 'voting' | 'reporting' = 'storing';
@@ -100,7 +104,7 @@ export class RootOperation {
     this.#held.push([node, run]);
   }
 
-  /** Sends a sector what it needs in the present phase. That is safe to repeat. */
+  /** Sends a sector what it needs in the current phase. It is idempotent. */
   brief(node: string): void {
     if (this.#phase === 'resuming') return this.#root.sectors.send(node, { type: 'resume', run: this.run });
     const part = this.#parts.get(node);
@@ -148,7 +152,7 @@ export class RootOperation {
     const written = this.#write.records;
     if (input.type === 'store-failed') {
       if (this.#write.attempts < STORE_ATTEMPTS) this.#until = now + STORE_RETRY_MS;
-      // The result is true even if it cannot be stored. The sectors keep their reports for a later attempt.
+      // The result is valid even if it cannot be stored. The sectors keep their reports for a later attempt.
       else if (written.result !== undefined) this.#answer(written.result);
       else this.#fail('storage', `Operation ${this.#id} could not be stored: ${input.message}`);
       return;
@@ -253,7 +257,9 @@ export class RootOperation {
     return admissionRefusal(request, invited, [...parts.flatMap(({ offer }) => offer?.health ?? []), ...lost]);
   }
 
-  /** Asks nodes without invited members too: a node repeats its callers' requests and cancellations before it answers. */
+  /**
+   * Also asks nodes without invited members, because a node resends its callers' requests and cancellations before it answers.
+   */
   #askToResume(now: number): void {
     this.#phase = 'resuming';
     this.#until = now + RESUME_MS;
@@ -278,7 +284,7 @@ export class RootOperation {
     this.#openBallot(request?.payload ?? null, now);
   }
 
-  /** From here on, the operation consists of the sectors that the stored record names. */
+  /** Adopts the stored begin record. From here on, the operation consists of the sectors that it names. */
   #adopt(begin: BeginRecord): void {
     for (const [node, { invited }] of this.#parts) {
       if (invited > 0 && begin.run === this.#ownRun) continue;
@@ -355,7 +361,7 @@ export class RootOperation {
     this.#fail('conflict', `The idempotency key ${this.#id} was already used with another action or payload.`);
   }
 
-  /** Ends the operation, and tells the callers that have no answer yet. */
+  /** Ends the operation, and sends the failure to the callers that have no answer yet. */
   #fail(failure: MeshFailure, message: string): void {
     for (const node of this.#callers.keys()) this.#root.sectors.send(node, { type: 'failed', id: this.#id, failure, message });
     this.isDone = true;

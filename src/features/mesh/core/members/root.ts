@@ -1,4 +1,7 @@
-/** The top tier. It conducts operations and collects member lists, and knows only sectors, so a new root needs no handover. */
+/**
+ * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations and collects
+ * member lists (surveys). It holds no state about individual members, so a new root needs no handover.
+ */
 import { Downlinks, earliest } from './connections.ts';
 import { Census } from './health.ts';
 import { chunks, LINK_TIMEOUT_MS } from './link.ts';
@@ -18,16 +21,16 @@ export class Root implements Machine<RootInput, RootEffect> {
   readonly #context: RootContext;
   readonly #operations = new Map<string, RootOperation>();
   readonly #surveys = new Map<number, Survey>();
-  /** Until when each node that has not connected yet is waited for. */
+  /** For each node that has not connected yet, the time until which the root waits for it. */
   readonly #awaited = new Map<string, number>();
   #liveNodes: ReadonlySet<string> | undefined;
-  /** Until then, a root that has not been given the live nodes waits for any node. */
+  /** Until this time, a root that has not been given the live nodes waits for any node. */
   #startupUntil: number | undefined;
   #polledAt = -Infinity;
   #serial = 0;
   #effects: RootEffect[] = [];
 
-  /** `onlyNode` is for a coordinator's own root. */
+  /** `onlyNode` is set for a root that is embedded in that node's coordinator. */
   constructor(options: MachineOptions, onlyNode?: string) {
     this.#options = options;
     const sectors: RootContext['sectors'] = new Downlinks(options, {
