@@ -1,11 +1,17 @@
 /**
- * The room `mesh`: on one host it is the orchestrator, on some it coordinates sectors, on a single machine both. Owns what concerns the mesh as
- * a whole: its mode, what is frozen, how it grew, and who may speak. A coordinator that hears no orchestrator goes on by itself and
- * refuses only what is for more than its own sectors; what it had to say waits in its outbox until somebody is there again.
- * Durable, beside what its parts list: `frozen`, `growth`, `home`, `day`, `result` (the last operations), `backup`. Soft: modes, summaries.
+ * The `mesh` actor of a numbered mesh, in which thousands of agents commit operations at one target time. On one host it is the
+ * root (also called the orchestrator). On others it is the coordinator of a region, a set of sectors of agents. On a single
+ * machine it is both.
  *
- *   orchestrator ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
- *                ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
+ * It owns the mesh-wide state: the degradation mode, frozen targets, added agents, and which senders may make which requests. A
+ * coordinator that loses the root keeps working and rejects only operations beyond its own sectors. Its messages wait in its
+ * outbox until a root is back.
+ *
+ * Besides the tables of its parts, it stores `frozen`, `growth`, `home` (moved clusters), `day`, `result` (recent operations) and
+ * `backup`. Modes and summaries are not stored. A "pulse" is the root's heartbeat and a "beat" is a coordinator's.
+ *
+ *   root ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
+ *        ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { assert, canonicalJson, type Millis } from '../../../core/kernel/index.ts';
@@ -36,14 +42,14 @@ const HEALTHY_SHARE = 0.95;
 const RESULTS_KEPT = 256;
 const ESCALATED_KEPT = 256;
 const SLOWEST = 10;
-/** Agents in one record of a backup: some 100 kB. */
+/** Agents per backup record, which is then about 100 kB. */
 const MEASURED_AT_ONCE = 4_096;
 
 export interface MeshRoomOptions {
   readonly layout: MeshLayout;
-  /** The audience of this host. */
+  /** This host's address. */
   readonly me: string;
-  /** A stopwatch around `planArrival`, where somebody wants to know what it takes. */
+  /** Replaces `planArrival`, so that a caller can time it. */
   readonly plan?: typeof planArrival;
   readonly stageAnswer?: View['stageAnswer'];
 }
@@ -65,13 +71,13 @@ export type MeshQuestion =
     }
   | { readonly ask: 'calibration' }
   | { readonly ask: 'accuracy' }
-  /** Of the registry, as records for a backup. */
+  /** The registry's latency measurements, as records for a backup. */
   | { readonly ask: 'measured' }
-  /** How much of the time it was there, and how long it took to have it back. */
+  /** Availability and recovery times. */
   | { readonly ask: 'service' }
-  /** Of one sector, a sample a minute. */
+  /** The history of one sector, with one sample a minute. */
   | { readonly ask: 'history'; readonly sector: number; readonly minutes: number }
-  /** What an operator's word would do, in numbers; nothing is done. */
+  /** A dry run of an operator's action, which returns counts of what it would affect. */
   | { readonly ask: 'plan'; readonly operate: mesh.Operate; readonly now: Millis };
 
 export interface MeshStatus {
@@ -89,18 +95,20 @@ export interface MeshStatus {
   readonly mode: Mode;
   readonly restrictions: readonly string[];
   readonly frozen: readonly string[];
-  /** Capabilities that an operator keeps classes from: `D from inference`. */
+  /** Capabilities from which an operator has excluded a class, such as `D from inference`. */
   readonly excluded: readonly string[];
   readonly openSectors: readonly number[];
   readonly openClusters: number;
   readonly lastCascadeAt: Millis | null;
   readonly underWay: Conductor['underWay'];
-  /** Coordinators that are silent; of a coordinator without its orchestrator: since when. */
+  /**
+   * The coordinators that have stopped reporting. On a coordinator that has lost the root, `aloneSince` is when that happened.
+   */
   readonly silentRegions: readonly number[];
   readonly aloneSince: Millis | null;
-  /** Open conflicts that are critical or whose time is over, and the most urgent of them; null: none. */
+  /** The number of open conflicts that are critical or overdue, and the most urgent one. Null if there are none. */
   readonly escalated: mesh.Urgent | null;
-  /** In the last month: how long it was up, and how long with 95 % of its agents. */
+  /** The uptime in the last month, and the part of it with at least 95 % of the agents. */
   readonly served: { readonly upMs: number; readonly fullMs: number };
 }
 
@@ -120,17 +128,17 @@ export interface SectorStatus {
     readonly members: number;
     readonly breaker: string;
     readonly isFrozen: boolean;
-    /** The lead that 95 % of its agents do not exceed. */
+    /** The 95th percentile of its agents' predicted latency. */
     readonly p95Ms: number;
   }[];
-  /** Open conflicts of its agents that its coordinator has to see to: priority 3 and more. */
+  /** The open conflicts of its agents with priority 3 or more, which its coordinator must handle. */
   readonly urgent: readonly ConflictRecord[];
-  /** Those with the largest impedance. */
+  /** The agents with the highest impedance (predicted latency). */
   readonly slowest: readonly { readonly agent: number; readonly impedanceMs: number; readonly queueDepth: number }[];
 }
 
 export interface AgentStatus extends AgentRow {
-  /** The clock of its host minus ours, and how well that is known. */
+  /** Its host's clock minus the local one, with an error bound. */
   readonly clock: ClockEstimate;
   readonly anomalies: readonly Anomaly[];
   readonly skills: readonly Need[];
@@ -163,7 +171,7 @@ export type MeshAnswer =
 
 interface Region {
   state: mesh.RegionState | null;
-  /** By sector: told less often than the rest. */
+  /** Latency sketches by sector. They are reported less often than the rest of the state. */
   readonly sectorLeads: Map<number, readonly number[]>;
   heardAt: Millis;
   readonly clock: ClockBound;
@@ -200,7 +208,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   readonly #conductor: Conductor;
   readonly #regions: Region[];
   readonly #frozen = new Set<string>();
-  /** As the orchestrator says. */
+  /** The frozen targets and the mode from the root's last heartbeat. */
   #frozenAbove: ReadonlySet<string> = new Set();
   #modeAbove: Mode = 'FULL';
   #mode: Mode = 'FULL';
@@ -243,7 +251,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const all = [...records];
-    // The mesh has its size again before anybody is looked up in it.
+    // Replay the growth records first, because the other records may refer to added agents.
     const growths = all.filter(({ table }) => table === 'growth').map(({ value }) => value as unknown as mesh.Grow);
     for (const growth of growths.toSorted((a, b) => a.number - b.number)) this.#applyGrowth(growth, now);
     for (const { table, key, value } of all) {
@@ -253,7 +261,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       else if (table === 'backup') this.#backedUpAt = value as Millis;
       else if (table === 'run') this.#conductor.load(value, now, out);
       else if (table !== 'growth') this.#coordinator?.load(table, key, value);
-      if (table === 'measured') out.put(table, key, null); // once: the next start measures anew
+      if (table === 'measured') out.put(table, key, null); // restored from a backup once; the next start measures again
     }
     for (const region of this.#regions) region.heardAt = now;
     this.#pulseAt = now;
@@ -270,7 +278,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     if (key === 'pulse') return this.#pulse(context.now, kept);
     if (/^(run|cut|wait)\//.test(key)) return this.#conductor.timer(key, context.now, kept);
     this.#coordinator?.timer(key, context, kept);
-    // The orchestrator hears it as a message; a coordinator without one has its own word only.
+    // The root gets this report as a message. A coordinator that is not the root also applies its own report locally.
     if (key === 'report' && !this.#isRoot && this.#coordinator?.state) this.#hearRegion(this.#coordinator.state, context.now);
   }
 
@@ -325,7 +333,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     }
   }
 
-  /** Results are kept for whoever asks later: the last ones. */
+  /** Wraps `out` to cache the results of operations for later queries, and to evict all but the last `RESULTS_KEPT`. */
   #keeping(out: Effects): Effects {
     return {
       ...out,
@@ -346,7 +354,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   #pulse(now: Millis, out: Effects): void {
     const late = now - this.#pulseDue;
     if (late > LATE_MS) {
-      // What others said meanwhile is still in the inbox.
+      // This timer is late, so other hosts' heartbeats may still be in the inbox. Do not count the delay against them.
       for (const region of this.#regions) region.heardAt += late;
       this.#pulseAt += late;
     }
@@ -364,10 +372,10 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     this.#sayPulse(now, out);
   }
 
-  /** Alone, a coordinator goes by its own sectors. */
+  /** Returns the current mode. A coordinator that has lost the root derives it from its own sectors. */
   #modeNow(): Mode {
     const { active, agents } = this.#totals();
-    // Before the first reports nobody is known to be missing.
+    // Keep the previous mode until every region has reported.
     if (this.#isRoot) return this.#regions.every(({ state }) => state !== null) ? modeOf(active / agents) : this.#mode;
     return this.#aloneSince === null ? this.#modeAbove : modeOf(active / agents);
   }
@@ -400,7 +408,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   #regionsAt(now: Millis, own: number): { readonly alive: readonly number[]; readonly silent: readonly number[] } {
     if (!this.#isRoot) return { alive: [own], silent: [] };
     const numbers = [...this.#regions.keys()];
-    // Without its clock nobody can be told a time.
+    // A coordinator is usable only once its clock offset is known, because target times must be converted for it.
     const isAlive = (region: number): boolean => {
       const { heardAt, state, clock } = this.#regions[region]!;
       return state !== null && now - heardAt < SILENT_MS && (region === own || clock.at(now) !== null);
@@ -412,7 +420,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     const asker = source.startsWith('host:') || source.startsWith('agent:') ? source : '';
     const known = this.#results.get(begin.operation);
     if (known !== undefined) {
-      // Asked again, and not done again.
+      // A repeated request gets the stored result and does not run again.
       if (asker !== '') out.send({ contract: mesh.ResultEvent, data: known, audience: asker, subject: begin.operation });
       return;
     }
@@ -432,7 +440,10 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     if (asker !== '') out.send({ contract: mesh.ResultEvent, data, audience: asker, subject: begin.operation });
   }
 
-  /** An agent may look and talk; to have others decide, act or record it needs a capability of that name. */
+  /**
+   * Returns why the sender may not make this request, or null. An agent needs a capability of the same name for the commands
+   * `decide`, `act` and `record`.
+   */
   #mayNot({ verb }: mesh.Begin, source: string): string | null {
     const agent = /^agent:[^/]+\/(\d+)$/.exec(source)?.[1];
     if (agent === undefined || !['decide', 'act', 'record'].includes(verb)) return null;
@@ -454,7 +465,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     return `the operation spans several coordinators and needs the orchestrator: ${heard}, or name only this coordinator's sectors`;
   }
 
-  // ---- an operator --------------------------------------------------------------------------------------------------
+  // ---- operator actions ---------------------------------------------------------------------------------------------
 
   #operate(said: mesh.Operate, source: string, now: Millis, out: Effects): void {
     const { action, target } = said;
@@ -519,7 +530,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     this.#coordinator?.grown(first, now);
   }
 
-  // ---- what is known ------------------------------------------------------------------------------------------------
+  // ---- queries ------------------------------------------------------------------------------------------------------
 
   query(question: MeshQuestion): MeshAnswer {
     const coordinator = this.#coordinator;
@@ -586,7 +597,10 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     }
   }
 
-  /** What coordinators said last; of the one that lives here what it knows now: who was just healed is not refused work. */
+  /**
+   * Returns each coordinator's last report. The local coordinator's counts are current, so that newly healed agents get work at
+   * once.
+   */
   #states(): readonly mesh.RegionState[] {
     const own = this.#coordinator;
     return this.#regions.flatMap(({ state }, region) =>
@@ -600,7 +614,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       for (const key of ['active', 'degraded', 'offline', 'quarantined'] as const)
         for (const count of state[key]) sum[key] += count;
     sum.agents = Math.max(1, sum.active + sum.degraded + sum.offline + sum.quarantined);
-    // Slow is not gone: it counts for the mode.
+    // Degraded (slow) agents count as active for the mode.
     return { ...sum, active: sum.active + sum.degraded };
   }
 
@@ -630,7 +644,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     return feasibleMs(sketch, share);
   }
 
-  /** The coordinator of the best agent for it, mesh-wide; -1: nobody is known to have it. */
+  /** Returns the coordinator with the mesh's best agent for a capability, or -1 if no agent is known to have it. */
   #best(capability: string): number {
     let [region, score] = [-1, Infinity];
     for (const [number, { state }] of this.#regions.entries()) {
@@ -688,7 +702,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     const clusters = topology.clustersOf(sector);
     const agents = clusters.flatMap((cluster) => topology.members(cluster));
     const counts = registry.countsOfSector(sector);
-    const up = ({ active, degraded }: HealthCounts): number => active + degraded; // slow is not gone
+    const up = ({ active, degraded }: HealthCounts): number => active + degraded; // slow agents still count as up
     return {
       sector,
       coordinator: topology.coordinator[sector]!,

@@ -1,22 +1,22 @@
 /**
- * What a mesh still does when part of it is gone: five modes by the share of agents that are active, and for each what is refused, what
- * waits and what needs a person's word. Owns the table and the answer to one operation.
+ * Graceful degradation of a mesh. The share of active agents selects one of five modes, and each mode defines which operations
+ * are rejected, queued or need a person's approval.
  */
 export const MODES = ['FULL', 'DEGRADED_LIGHT', 'DEGRADED_MODERATE', 'DEGRADED_SEVERE', 'EMERGENCY'] as const;
 export type Mode = (typeof MODES)[number];
 
 export interface Restrictions {
-  /** In words, as an operator reads them. */
+  /** The restrictions as text for an operator. */
   readonly says: readonly string[];
-  /** Below it operations are refused, or wait where `queuesBelow` says so. */
+  /** Operations below this priority are rejected. Those that pass but are below `queuesBelow` are queued. */
   readonly priorityMin: number;
   readonly queuesBelow: number;
-  /** Of agents in one operation. */
+  /** The most agents in one operation. */
   readonly scatterMax: number;
-  /** Times the usual time-out. */
+  /** The factor by which timeouts are multiplied. */
   readonly patience: number;
   readonly healthySectorsOnly: boolean;
-  /** Operations for the whole mesh name a person who said yes; at last every operation does. */
+  /** Which operations need a person's approval. */
   readonly approval: 'none' | 'mesh-wide' | 'always';
 }
 
@@ -69,7 +69,7 @@ export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
   },
 };
 
-/** By the share of agents that are active, 0..1. */
+/** Returns the mode for the share of agents that are active, from 0 to 1. */
 export function modeOf(activeShare: number): Mode {
   if (activeShare >= 0.95) return 'FULL';
   if (activeShare >= 0.8) return 'DEGRADED_LIGHT';
@@ -86,7 +86,7 @@ export interface Asked {
 
 export type Allowed = { readonly ok: true } | { readonly ok: false; readonly waits: boolean; readonly why: string };
 
-/** Whether an operation may begin in this mode; `waits`: it begins by itself when the mesh is better. */
+/** Decides whether an operation may start in this mode. With `waits`, it is queued and starts when the mesh recovers. */
 export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: Asked): Allowed {
   const rule = RESTRICTIONS[mode];
   const no = (why: string, waits = false): Allowed => ({ ok: false, waits, why: `the mesh is in mode ${mode}: ${why}` });

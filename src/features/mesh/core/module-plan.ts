@@ -1,6 +1,7 @@
 /**
- * Plans calls to a user's module. Its duration is not known in advance, so no agent is ever left out as too slow: each is
- * called at once, or for a two-phase operation as late as its own earlier prepares allow.
+ * Plans when the agents of a mesh call the user's module for an operation. The module's duration is not known in advance, so no
+ * agent is ever left out as too slow. Each is called at once or, for a two-phase operation, as late as its earlier prepare times
+ * allow.
  */
 import { ABSTAIN, type ArrivalPlan, SEND } from './arrival.ts';
 import { OFFLINE, type Registry } from './registry.ts';
@@ -16,7 +17,7 @@ const GAIN = 0.5;
 export class PrepareTimes {
   readonly #usualMs = new Map<number, number>();
   readonly #durations = new Recent();
-  /** Measured over predicted, of all agents. */
+  /** Recent ratios of measured to predicted time, across all agents. */
   readonly #ratios = new Recent();
 
   observe(agent: number, tookMs: number): void {
@@ -26,23 +27,24 @@ export class PrepareTimes {
     this.#usualMs.set(agent, usual === undefined ? tookMs : usual + GAIN * (tookMs - usual));
   }
 
-  /** For an agent that was not prepared in time: its next prepare is sent at once. */
+  /** Drops the estimate of an agent that was not prepared in time, so that its next prepare is sent at once. */
   forget(agent: number): void {
     this.#usualMs.delete(agent);
   }
 
-  /** Returns a function from an agent to its lead in milliseconds, or to null if it was not measured. */
+  /** Returns a function that gives the time to allow for an agent's prepare in milliseconds, or null if it was never measured. */
   leads(): (agent: number) => number | null {
     const [ratio, slowest] = [this.#ratios.high(), this.#durations.high() ?? 0];
     return (agent) => {
       const usual = this.#usualMs.get(agent);
       if (usual === undefined) return null;
-      // One sample does not show whether a duration belongs to the agent or to chance.
+      // Until an agent has been measured twice, its duration may be chance, so allow as much as the slowest agents needed.
       return SAFETY * (ratio === null ? Math.max(usual, slowest) : (usual + NOISE_MS) * Math.max(1, ratio));
     };
   }
 }
 
+/** A ring buffer of recent samples. `high` returns their `COVERED` quantile. */
 class Recent {
   readonly #values: number[] = [];
   #added = 0;

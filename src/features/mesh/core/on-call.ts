@@ -1,10 +1,13 @@
-/** When people may be asked: windows of the week in their local time, as it is now. Pure arithmetic; the room keeps who they are. */
+/**
+ * Calendar arithmetic for on-call windows: the weekly periods in which a mesh may ask a person a question. Windows are in local
+ * time, given by a fixed UTC offset in minutes. `job-room.ts` stores the people.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
-const THURSDAY = 4; // the first day that is counted from
+const THURSDAY = 4; // the weekday of the Unix epoch
 
 type Person = Pick<mesh.OnCall, 'windows' | 'offset_min'>;
 
@@ -16,7 +19,7 @@ export function isOnCall({ windows, offset_min: offset }: Person, now: Millis): 
   });
 }
 
-/** The beginning of the next window after `now`; Infinity: there is none. */
+/** Returns the start of the next window after `now`, or Infinity if there is none. */
 export function nextOnCall({ windows, offset_min: offset }: Person, now: Millis): Millis {
   const { day } = localOf(now, offset);
   const midnight = Math.floor((now + offset * MINUTE_MS) / DAY_MS) * DAY_MS - offset * MINUTE_MS;

@@ -1,7 +1,8 @@
 /**
- * Operations under way: who is prepared, whom to tell next, what counts at T. Owns one table of bytes for each operation;
- * every input carries its time and what to do is returned. It sends nothing. A slot commits once: from the
- * first commit of the winner on, another one of the same slot counts nothing.
+ * Tracks the slots of one mesh operation, in which agents prepare and then commit at a target time T. Each invited agent has a
+ * slot, and a standby agent may fill it if the first is slow or fails (a "hedge"). The state is one byte of flags per slot. The
+ * class sends nothing: inputs carry their time, and methods return what the caller must do. Only the first valid commit of a slot
+ * counts.
  */
 import { ABSTAIN, type ArrivalPlan, inOrder, LATE_JOIN, SEND, SUBSTITUTED, winnerOf } from './arrival.ts';
 import { type BeforeT, decideBeforeT, QUORUM, type QuorumRule, type Tally, type Verdict } from './quorum.ts';
@@ -11,9 +12,12 @@ const STANDBY_TOLD = 2;
 const STANDBY_PREPARED = 4;
 const CONFLICT = 8;
 const COMMITTED = 16;
+/** The slot committed for an earlier T or after an abort, which does not count. */
 const VOID = 32;
 const STOPPED = 64;
-/** How a slot stands before T. Stuck: in conflict, and nobody was told in its place. Out: not expected by T. */
+/**
+ * A slot's status before T. `TRANSIT`: a reply is pending. `STUCK`: it has a conflict and no standby. `OUT`: not expected by T.
+ */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
 export type Committed = 'counted' | 'outside-the-window' | 'clock-too-wide' | 'already-committed' | 'not-invited' | 'old-epoch';
@@ -22,13 +26,13 @@ export class Operation {
   readonly id: string;
   readonly plan: ArrivalPlan;
   target: number;
-  /** Grows with each SLIDE; a commit of an older one does not count. */
+  /** Increases each time that T is postponed. A commit from an older epoch does not count. */
   epoch = 0;
   isAborted = false;
   readonly #state: Uint8Array;
-  readonly #hedges: Uint32Array; // slots by the time of their standby
+  readonly #hedges: Uint32Array; // slots in the order in which their standbys are due
   #nextHedge = 0;
-  /** Slots by how they stand, so that a tally costs nothing. */
+  /** The number of slots with each status, kept up to date so that `tally` takes constant time. */
   readonly #standing: Int32Array = new Int32Array(4);
   readonly #counts = { extraSends: 0, conflicts: 0, committed: 0, outside: 0, stopped: 0 };
 
@@ -41,7 +45,9 @@ export class Operation {
     this.#hedges = inOrder(plan.hedgeInMs, plan.target - plan.now);
   }
 
-  /** Parked and waiting for T. The bound of its clock must fit the window, else it is not ready whatever it says. */
+  /**
+   * Records that an agent is prepared. Returns false if it has no role in the slot, or its clock error bound exceeds the window.
+   */
   prepared(slot: number, agent: number, boundMs: number): boolean {
     const bit = this.#roleBit(slot, agent);
     if (bit === 0 || boundMs > this.plan.windowMs) return false;
@@ -49,7 +55,7 @@ export class Operation {
     return true;
   }
 
-  /** It heard, and cannot: known before T. The standby is told at once, not when its time comes. */
+  /** Records that an agent reported a conflict. Returns the slot if its standby must be instructed, which happens at once. */
   refused(slot: number, agent: number): readonly number[] {
     if (this.#roleBit(slot, agent) !== PREPARED || (this.#state[slot]! & (PREPARED | CONFLICT)) !== 0) return [];
     this.#mark(slot, CONFLICT);
@@ -71,7 +77,7 @@ export class Operation {
     this.plan.standby[slot] = -1;
   }
 
-  /** Slots whose standby must be told now. */
+  /** Returns the slots whose standby must be instructed now. */
   hedgesDue(now: number): readonly number[] {
     const due: number[] = [];
     for (; this.nextHedgeAt <= now; this.#nextHedge++) {
@@ -81,18 +87,18 @@ export class Operation {
     return due;
   }
 
-  /** Infinity: nobody is left to stand by. A later T gives everybody more time. */
+  /** When the next standby is due, or Infinity if none is left. Postponing T postpones this too. */
   get nextHedgeAt(): number {
     const slot = this.#hedges[this.#nextHedge];
     return slot === undefined ? Infinity : this.plan.now + this.plan.hedgeInMs[slot]! + this.target - this.plan.target;
   }
 
-  /** Whether the first of this slot said anything: that it is prepared, or that it cannot be. */
+  /** Whether the slot's own agent has replied, either as prepared or with a conflict. */
   hasAnswered(slot: number): boolean {
     return (this.#state[slot]! & (PREPARED | CONFLICT)) !== 0;
   }
 
-  /** Somebody was told for it, and no commit is known. */
+  /** Whether an agent was instructed for the slot and its commit report is still outstanding. */
   isMissing(slot: number): boolean {
     return (
       this.plan.fate[slot] !== ABSTAIN &&
@@ -101,7 +107,7 @@ export class Operation {
     );
   }
 
-  /** Halted, dead or deaf before it was done: it was told, and nothing comes. */
+  /** Records that the slot's agent was instructed but will not reply, because it is halted, dead or unreachable. */
   stop(slot: number): void {
     if (this.isStopped(slot)) return;
     this.#mark(slot, STOPPED);
@@ -112,13 +118,12 @@ export class Operation {
     return (this.#state[slot]! & STOPPED) !== 0;
   }
 
-  /** Somebody is prepared for it. */
+  /** Whether the slot's agent or its standby is prepared. */
   isReady(slot: number): boolean {
     return (this.#state[slot]! & (PREPARED | STANDBY_PREPARED)) !== 0;
   }
 
-  /** Who was too late for the old T may be in time for the new one. What was committed for the old one, where this is heard late, counts
-   *  no longer. */
+  /** Postpones T. Agents that were too late for the old T are expected again, and commits made for the old T no longer count. */
   slide(target: number, epoch: number): void {
     this.target = target;
     this.epoch = epoch;
@@ -141,7 +146,7 @@ export class Operation {
     this.isAborted = true;
   }
 
-  /** Of two that are prepared, the one that is told to stand down; -1: nobody. */
+  /** If both the agent and its standby are prepared, returns the one that must stand down. Otherwise returns -1. */
   loserOf(slot: number): number {
     const both = PREPARED | STANDBY_PREPARED;
     if ((this.#state[slot]! & both) !== both) return -1;
@@ -150,11 +155,11 @@ export class Operation {
     return winnerOf(this.id, slot, agent, other) === agent ? other : agent;
   }
 
-  /** `at`: when it committed, on our clock; `boundMs`: how well that is known. */
+  /** Records a commit. `at` is its time on the local clock, and `boundMs` is the error bound of that time. */
   committed(slot: number, agent: number, at: number, boundMs: number, epoch: number): Committed {
     if (this.#roleBit(slot, agent) === 0) return 'not-invited';
     if (epoch !== this.epoch || this.isAborted) {
-      // It missed that T was moved, and nothing more is to come of it.
+      // The agent missed the change of T or the abort, so no valid commit will follow.
       if ((this.#state[slot]! & (COMMITTED | VOID)) === 0) this.#counts.outside += 1;
       this.#mark(slot, VOID);
       return 'old-epoch';
@@ -167,13 +172,13 @@ export class Operation {
     return 'counted';
   }
 
-  /** Over everybody who was invited. A conflict whose standby is ready is a ready slot. */
+  /** Returns the counts over all invited agents. A slot with a conflict counts as ready if its standby is. */
   tally(): Tally {
     const [ready, transit, conflict] = this.#standing as unknown as [number, number, number];
     return { invited: this.plan.invited.length, ready, conflict, transit };
   }
 
-  /** Sends beyond one for each invited agent, conflicts reported, commits that count, those that do not, and of whom nothing comes. */
+  /** Counts of standby sends, reported conflicts, commits that count, commits that do not (`outside`), and stopped slots. */
   get counts(): {
     readonly extraSends: number;
     readonly conflicts: number;
@@ -216,7 +221,7 @@ export class Operation {
     if (slot < 0 || slot >= invited.length || fate[slot] === ABSTAIN) return 0;
     if (fate[slot] !== SUBSTITUTED && agent === invited[slot]) return PREPARED;
     if (agent === -1 || agent !== standby[slot]) return 0;
-    // Put in its place from the start, or told because the first was silent.
+    // A substitute takes the agent's own role from the start. A standby has a role only once it has been instructed.
     if (fate[slot] === SUBSTITUTED) return PREPARED;
     return (this.#state[slot]! & STANDBY_TOLD) === 0 ? 0 : STANDBY_PREPARED;
   }

@@ -1,6 +1,6 @@
 /**
- * Plans and applies an operator's actions to one region: heal, calibrate, isolate, reset, exclude, route around and
- * resolve.
+ * Plans and applies an operator's actions to the agents of one mesh coordinator (its region): heal, calibrate, isolate, reset,
+ * exclude, route around and resolve.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -27,7 +27,7 @@ export class OperatorActions {
     this.#capabilities = capabilities;
   }
 
-  /** What `operate` would affect, as counts. */
+  /** Returns counts of what `operate` would affect, without changing anything. */
   plan(request: mesh.Operate, now: number): Readonly<Record<string, number>> {
     const agents = this.#agentsOf(request);
     const clusters = new Set(agents.map((agent) => this.#region.places.topology.clusterOf[agent]!));

@@ -1,4 +1,7 @@
-/** The members of one sector: who they are, how long each takes to prepare, and which are quarantined. */
+/**
+ * The members of one node (a "sector") of a fleet's mesh: which are connected, how long each takes to prepare for an operation,
+ * and which are quarantined. A member's "lead" is how far ahead of a deadline it must start preparing.
+ */
 import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
 import { CLUSTER } from '../breakers.ts';
 import { clampLog, quantileStep } from '../estimator.ts';
@@ -24,7 +27,7 @@ export interface Member {
   /** For each action, its usual prepare time; NaN until it has been measured. */
   readonly measuredMs: number[];
   declaredMs: number | undefined;
-  /** Since its last commit. */
+  /** The number of faults since its last commit. */
   faults: number;
   readonly cluster: Cluster;
   quarantine: Quarantine | null;
@@ -34,7 +37,10 @@ export function isQuarantined(member: Member): boolean {
   return member.quarantine !== null;
 }
 
-/** A member's own words may quote an end user's data, which an erasure would not find in the sector's record. */
+/**
+ * Removes the text that the member supplied. It may quote an end user's data, which an erasure would not find in the sector's
+ * record.
+ */
 function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
   if (conflict === undefined) return { reason };
   const detail = `see the result of the operation ${conflict.operation}`;
@@ -42,8 +48,8 @@ function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
 }
 
 /**
- * Members whose usual times for an action are within a factor of e. A stall of 100 ms triples a short `prepare` and hardly changes a
- * long one, so they must not share a ratio.
+ * Returns the key that groups members whose usual times for an action are within a factor of e. A stall of 100 ms triples a short
+ * `prepare` and hardly changes a long one, so the two must not share a safety ratio.
  */
 function groupOf(action: string, usualMs: number): string {
   return `${Math.floor(naturalLog(usualMs + NOISE_MS))} ${action}`;
@@ -54,7 +60,7 @@ export class Roster {
   /** When each member vanished without leaving, oldest first. */
   readonly #lost = new Map<string, number>();
   readonly #members = new Map<string, Member>();
-  /** By name, whether or not the member is connected. */
+  /** Quarantines by member name, whether or not the member is connected. */
   readonly #quarantines = new Map<string, Quarantine>();
   /** For each member that left a tripped cluster, that breaker's `openUntil`. */
   readonly #tripped = new Map<string, number>();
@@ -79,7 +85,7 @@ export class Roster {
     return { quarantines: Array.from(this.#quarantines, ([name, one]) => [name, withoutMemberText(one)]), breakers };
   }
 
-  /** Call it before any member joins. */
+  /** Restores a stored snapshot. Call it before any member joins. */
   restore({ quarantines, breakers }: SectorRecord, now: number): void {
     const { sector } = this.clusters;
     for (const [name, quarantine] of quarantines) this.#quarantines.set(name, quarantine);
@@ -91,7 +97,7 @@ export class Roster {
     }
   }
 
-  /** False if the name is taken. */
+  /** Adds a member. Returns false if the name is taken. */
   join(host: string, { name, actions, labels = NO_LABELS, prepareMs }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
@@ -105,7 +111,7 @@ export class Roster {
     return true;
   }
 
-  /** False if the host has no such member. */
+  /** Removes a member. Returns false if the host has no such member. */
   leave(host: string, name: string): boolean {
     const member = this.#members.get(name);
     if (member?.host !== host) return false;
@@ -146,13 +152,13 @@ export class Roster {
     return [...this.#quarantines.keys()].filter((name) => !this.#members.has(name));
   }
 
-  /** The member may have left since it was invited, and may have joined again. */
+  /** Quarantines a member by name, because it may have left since it was invited, and may have joined again. */
   isolate(member: Member, quarantine: Quarantine): void {
     this.#quarantines.set(member.name, quarantine);
     member.quarantine = (this.#members.get(member.name) ?? member).quarantine = quarantine;
   }
 
-  /** Returns the selected members that had no lasting quarantine before. */
+  /** Quarantines the selected members, and returns those that had no stored quarantine before. */
   quarantine(selection: MemberSelection): Member[] {
     const members = this.select(selection).filter(({ name }) => !this.#quarantines.has(name));
     for (const member of members) this.isolate(member, { reason: 'an operator quarantined it' });
@@ -180,7 +186,7 @@ export class Roster {
     );
   }
 
-  /** How long before it must be prepared each member starts; null if nothing is known. */
+  /** Returns each member's lead in milliseconds, or null for a member without a measurement or a declared time. */
   leadsMs(members: readonly Member[], action: string): (number | null)[] {
     return members.map((member) => {
       const measuredMs = member.measuredMs[member.actions.indexOf(action)]!;
@@ -192,7 +198,7 @@ export class Roster {
     });
   }
 
-  /** Learns from a member's report. True if that quarantines it. */
+  /** Learns from a member's report. Returns true if that quarantines it. */
   observe(member: Member, action: string, result: HostResult): boolean {
     const index = member.actions.indexOf(action);
     if (result.prepareMs !== undefined)
@@ -207,7 +213,7 @@ export class Roster {
     else if (result.fault !== undefined) member.faults += 1;
     if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
       const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
-      // Not kept by name, so a member that is fixed and started again is invited.
+      // This quarantine is not stored by name, so a member that is fixed and restarted is invited again.
       member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
     }
     return isQuarantined(member);
@@ -221,7 +227,7 @@ export class Roster {
     }
   }
 
-  /** The members that these names of members, clusters and sectors stand for. */
+  /** Resolves the names of members, clusters and sectors to members. */
   #named(targets: readonly string[] | undefined): Member[] {
     const names = new Set(targets);
     if (targets === undefined || names.has(this.clusters.sector.name)) return [...this.#members.values()];
@@ -238,7 +244,7 @@ export class Roster {
     this.#spreads.set(group, spread);
     const step = Math.max(0.02, 1 / (10 + spread.samples++ / 10));
     spread.logRatio = Math.max(0, clampLog(spread.logRatio + quantileStep(TAU, residual <= spread.logRatio, step), 3));
-    // Starting late costs more than starting early, so a slower sample is followed faster.
+    // Starting late costs more than starting early, so the estimate adapts faster to a slow sample.
     const gain = residual > spread.logRatio ? 2 * LEVEL_GAIN : LEVEL_GAIN;
     return Math.max(0, (usualMs + NOISE_MS) * naturalExp(gain * clampLog(residual, 4)) - NOISE_MS);
   }

@@ -1,4 +1,7 @@
-/** One operation in a sector coordinator: it passes the plan and the decision down, and adds up votes and reports. */
+/**
+ * One two-phase operation in the coordinator of a node (a "sector") of a fleet's mesh. It forwards the root's plan and decision
+ * to the processes that host the members, and aggregates their votes and reports for the root.
+ */
 import type { ClockEstimate } from '../clock-bound.ts';
 import { priorityOf } from '../conflicts.ts';
 import type { Cluster } from './clusters.ts';
@@ -38,7 +41,7 @@ export interface Sector {
   readonly emit: (effect: CoordinatorEffect) => void;
 }
 
-/** The invited members of one host. It is complete when it has a result for each. */
+/** The invited members of one host. The group is complete when it has a result for each. */
 interface Group {
   readonly members: Member[];
   readonly results: MemberResult[];
@@ -157,7 +160,7 @@ export class SectorRun {
     }
   }
 
-  /** False if the message contradicts what the host was asked. */
+  /** Handles a host's votes or report. Returns false if the message contradicts what the host was asked to do. */
   hear(host: string, message: Extract<HostToSector, { run: string }>, now: number): boolean {
     const group = this.#groups.get(host);
     if (group === undefined || group.results.length === group.members.length) return true;
@@ -187,7 +190,7 @@ export class SectorRun {
     this.#hasNewVotes = true;
   }
 
-  /** A report goes only to a root that asks for it over its present link. */
+  /** Called when a link to a root is lost. A report goes only to a root that asks for it over its current link. */
   loseRoot(link: RootLink): void {
     this.#reportTo.delete(link);
   }
@@ -214,7 +217,7 @@ export class SectorRun {
     if (this.#calls.length > 0) this.#sector.store.touch();
     const names = this.#sector.roster.clusters.record(this.#calls.splice(0), now);
     if (names.length > 0) this.#sector.emit({ type: 'tripped', names });
-    // A caller that has the result can rely on the quarantines that it caused.
+    // Report only after the quarantines are stored, so that a caller with the result can rely on them.
     if (!this.#sector.store.flush(now)) return;
     for (const [link, decision] of this.#reportTo) this.#report(link, decision);
     this.#reportTo.clear();
@@ -237,7 +240,7 @@ export class SectorRun {
     const [live, origin] = [from.link.clock(now), this.#origin];
     if (isOwn) return { ...live, at: now };
     if (shiftMs === undefined) return origin;
-    // Following the live root keeps the sectors together, however far they have drifted since the first root was lost.
+    // Using the current root's clock keeps the sectors in step, however far they have drifted since the first root was lost.
     const offsetMs = live.offsetMs + shiftMs;
     return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
   }

@@ -1,11 +1,11 @@
-/** Keeps the stored copy of a sector's quarantines and breakers current, with one write at a time. */
+/** Persists the quarantines and circuit breakers of one node's mesh members (a "sector"), with one write at a time. */
 import type { CoordinatorEffect } from './machines.ts';
 import type { Roster } from './roster.ts';
 import type { SectorRecord } from './types.ts';
 
 const RETRY_MS = 1_000;
 
-/** It stores nothing until `restore` is called. */
+/** Writes snapshots of the roster when it changes. It stores nothing until `restore` is called. */
 export class SectorStore {
   /** Why the last write failed. */
   error: string | undefined;
@@ -26,12 +26,12 @@ export class SectorStore {
     this.#written = JSON.stringify(record ?? this.#roster.snapshot(now));
   }
 
-  /** The roster may have changed. */
+  /** Notes that the roster may have changed. */
   touch(): void {
     if (this.#written !== undefined) this.#checkAt = -Infinity;
   }
 
-  /** Starts a write if one is due. True if every change is stored, or its write has failed. */
+  /** Starts a write if one is due. Returns true if every change is stored or its write has failed. */
   flush(now: number): boolean {
     if (now >= this.wakeAt()) {
       const record = this.#roster.snapshot(now);

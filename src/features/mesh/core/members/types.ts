@@ -1,4 +1,10 @@
-/** The data that callers of the member protocol see: members, requests, results and stored records. All of it is JSON. */
+/**
+ * The JSON data that callers of a fleet's mesh see: members, requests, results and stored records.
+ *
+ * In an operation, the selected members first run `prepare`. If a quorum succeeds, all run `commit` at one target time, T. The
+ * members of one node form a "sector", which is divided into clusters that each have a circuit breaker. The "root" is the node
+ * that runs the operation.
+ */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { BreakerState } from '../../../../core/structures/index.ts';
 import type { ImpedanceClass } from '../classes.ts';
@@ -16,7 +22,7 @@ export interface MemberSpec {
   readonly prepareMs?: number;
 }
 
-/** Which members are meant. A member must match every field that is given. */
+/** Selects members. A member must match every field that is given. */
 export interface MemberSelection {
   /** The name of a contract that the member acts on. */
   readonly action?: string;
@@ -26,7 +32,7 @@ export interface MemberSelection {
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-/** A member of the mesh, with what has been measured of it. */
+/** A member of the mesh, with its measured latencies. */
 export interface MemberInfo {
   /** Unique on its node. */
   readonly name: string;
@@ -52,7 +58,7 @@ export interface MemberInfo {
   readonly delayMs: number;
   /** The measured duration of its slowest `prepare`; null before its first operation. */
   readonly prepareMs: number | null;
-  /** `delayMs` plus `prepareMs`. */
+  /** Its total latency: `delayMs` plus `prepareMs`. */
   readonly impedanceMs: number;
   /** The class that its impedance falls in, from A (fastest) to F. */
   readonly class: ImpedanceClass;
@@ -84,15 +90,15 @@ export interface MemberConflict {
 export interface SectorHealthReport {
   /** `sector/<node>`, or `sector/local` in an embedded fleet. */
   readonly name: string;
-  /** If false, `members` is its last known size. */
+  /** Whether the node answered. If not, `members` is its last known size. */
   readonly reachable: boolean;
   /** Its members, including the lost ones. */
   readonly members: number;
-  /** Those that are connected, not quarantined, and not behind an open breaker. */
+  /** Members that are connected, not quarantined, and not behind an open breaker. */
   readonly active: number;
-  /** Those that are quarantined. */
+  /** Members that are quarantined. */
   readonly quarantined: number;
-  /** Those that vanished without leaving in the last ten minutes. */
+  /** Members that vanished without leaving in the last ten minutes. */
   readonly lost: number;
   /** The number of its clusters. */
   readonly clusters: number;
@@ -127,7 +133,7 @@ export interface MeshHealth {
   readonly members: number;
   /** The active members of all sectors. */
   readonly active: number;
-  /** Open while the breakers of more than a tenth of the sectors are, and of at least two. */
+  /** Open while more than a tenth of the sectors, and at least two, have an open breaker. */
   readonly breaker: 'closed' | 'open';
   /** Ordered by name. */
   readonly sectors: readonly SectorHealthReport[];
@@ -150,11 +156,11 @@ export interface SurveyAnswer {
   readonly type: 'members';
   readonly query: number;
   readonly members: readonly MemberInfo[];
-  /** After a change, `absent` lists only the members that it healed. */
+  /** Sector health. After a `heal`, `absent` lists only the members that were healed. */
   readonly sectors?: readonly SectorHealthReport[] | undefined;
 }
 
-/** An operation as it is asked for. The caller has validated it. */
+/** A request for an operation. The caller has validated it. */
 export interface ActRequest extends MemberSelection {
   /** The idempotency key, or a fresh unique id. */
   readonly id: string;
@@ -173,7 +179,7 @@ export interface ActRequest extends MemberSelection {
   /** From 0 to 3. Breakers and degraded modes apply only if it is given. */
   readonly priority?: number;
   readonly approvedBy?: string;
-  /** `exceptions`: sectors only count the members that followed the decision in time. */
+  /** With `exceptions`, members that followed the decision in time are only counted, not listed. */
   readonly outcomes?: 'all' | 'exceptions';
 }
 
@@ -213,7 +219,7 @@ export interface ActCounts {
   readonly committed: number;
   /** Committed members whose measured time is within `windowMs` of T. */
   readonly inWindow: number;
-  /** Those of `inWindow` whose clock bound is too wide to prove it. */
+  /** The members of `inWindow` whose clock error bound is too wide to prove that they were in the window. */
   readonly uncertain: number;
   /** Members that were told to abort, were refused by a halt or a policy, or left. */
   readonly aborted: number;
@@ -235,7 +241,7 @@ export interface ActResult {
   readonly action: string;
   /** The stored decision. */
   readonly decision: 'commit' | 'abort';
-  /** Why it was taken. */
+  /** The reason for the decision. */
   readonly reason: string;
   /** T in milliseconds since the epoch, on the root's clock; null if the operation was aborted before it had one. */
   readonly at: number | null;
@@ -251,10 +257,10 @@ export interface ActResult {
 
 /** Stored before any member prepares. */
 export interface BeginRecord {
-  /** Names the one attempt that may run under this operation's id. */
+  /** Identifies the one attempt that may run under this operation's id. */
   readonly run: string;
   readonly action: string;
-  /** Of the action and the payload, to detect an idempotency key that is used for something else. */
+  /** A hash of the action and the payload, to detect an idempotency key that is reused for something else. */
   readonly digest: string;
   readonly at: number | null;
   readonly windowMs: number;
@@ -268,7 +274,7 @@ export interface BeginRecord {
   readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy'> & { readonly askedAt: number };
 }
 
-/** Stored before anyone hears it. */
+/** Stored before the decision is sent to any member. */
 export interface DecisionRecord {
   readonly decision: 'commit' | 'abort';
   /** T, on the clock of the root that began the operation. */

@@ -1,4 +1,7 @@
-/** Checks what a member host sends, because any local process may connect as one. */
+/**
+ * Validates the frames and messages that a mesh coordinator receives from member hosts (the processes that run members), because
+ * any local process may connect as one.
+ */
 import { isPlainObject } from '../../../../core/kernel/index.ts';
 import { STRATEGY } from '../conflicts.ts';
 import type { Frame, HostToSector } from './messages.ts';
