@@ -1,5 +1,6 @@
 /**
- * Whether a shard may act: no halt covers it, and it holds the lease of its role if it has one. Tells the room the resulting mode,
+ * Decides whether a shard (a long-lived worker process) may act. It is `active` if no halt covers it and, if it has a role, it
+ * holds that role's lease; other shards with the role are on `standby`. This file sends the resulting mode to the shard's actor,
  * runs `onActive` while the mode is `active`, and confines handlers to the term of the lease.
  */
 import { setMaxListeners } from 'node:events';
@@ -13,7 +14,7 @@ import type { SharedLease } from '../../core/structures/index.ts';
 import { type HaltState, watchHaltState } from './halt-state.ts';
 import { leaseOf } from './leases.ts';
 
-const STOPPING_MS = 200; // at closing: handlers that take longer to stop keep the role until its lease expires
+const STOPPING_MS = 200; // on close; if handlers take longer to stop, the role is kept until its lease expires
 const LOOK_MS = 10;
 const RETRY_MS = 1000;
 
@@ -69,7 +70,7 @@ export class Activation {
     this.refresh();
   }
 
-  /** Looks at the halt record now. What is said to the room after this call arrives after the mode. */
+  /** Recomputes the mode from the halts and the lease. Messages sent to the actor after this call arrive after the new mode. */
   refresh(): void {
     if (!this.#isStarted || this.#isClosed) return;
     const isStandby = this.#lease !== null && this.#term === null;
@@ -83,7 +84,7 @@ export class Activation {
     if (signal !== undefined) void this.#counted(() => this.#options.onActive(signal, this.#lease?.token ?? null));
   }
 
-  /** Also for a room that was reloaded, and has forgotten it. */
+  /** Sends the mode to the actor. Call it also after the actor was reloaded, since the mode is not stored. */
   announce(): void {
     const mode = this.#mode;
     if (mode === null || this.#isClosed) return;
@@ -105,7 +106,7 @@ export class Activation {
     });
   }
 
-  /** Gives the role back once nothing acts under it any more. */
+  /** Stops the running handlers, and releases the role if they return in time. */
   async close(): Promise<void> {
     const lease = this.#lease;
     if (lease !== null) this.#setTerm(null);

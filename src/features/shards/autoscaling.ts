@@ -1,4 +1,7 @@
-/** The helper shards that autoscaling starts for one shard. */
+/**
+ * Starts and stops the helper shards that autoscaling adds to take over capabilities from one shard, their "origin". A shard is a
+ * long-lived worker process that offers capabilities to others.
+ */
 import type { fleet } from '../../core/contracts/index.ts';
 import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -8,7 +11,7 @@ import { leaseOf } from './leases.ts';
 import type { ShardSettings } from './options.ts';
 import type { Shard, ShardOptions } from './types.ts';
 
-const PLACE_WAIT_MS = 5000; // for the previous helper of the same name to close
+const PLACE_WAIT_MS = 5000; // how long to wait for the previous helper of the same name to close
 
 export class Helpers {
   readonly #options: ShardOptions;
@@ -56,7 +59,9 @@ export class Helpers {
     for (const helper of this.#open) await helper.close();
   }
 
-  /** The helper runs while it holds its place among the few that the whole fleet has. */
+  /**
+   * Opens a helper in this process. It runs only while it holds the lease on its name, of which the fleet has a limited number.
+   */
   async #startHere(options: ShardOptions, register: Register, closed: AbortSignal): Promise<void> {
     closed.throwIfAborted();
     const { name, origin = '' } = options;

@@ -1,4 +1,7 @@
-/** Calls a program's callbacks so that neither a throw nor a rejection reaches the host or ends the process. */
+/**
+ * Calls the callbacks that a program passed to `openShard`, so that neither a throw nor a rejection reaches the host or ends the
+ * process. Errors go to `onError`, or become process warnings.
+ */
 import { messageOf, SkeinError } from '../../core/kernel/index.ts';
 import type { ShardOptions } from './types.ts';
 
@@ -11,7 +14,7 @@ export class Callbacks {
     this.#onError = onError;
   }
 
-  /** Calls it at once, and never rejects. */
+  /** Calls the callback synchronously, and never rejects. */
   async call(name: string, callback: () => unknown): Promise<void> {
     try {
       await callback();

@@ -1,4 +1,7 @@
-/** Who acts on something holds its claim first, and acts no longer than he holds it: a lease in the register that all hosts of a home share. */
+/**
+ * Mutual exclusion for shard handlers that work on the same entity. A handler first acquires the entity's claim, a lease in the
+ * coordination store that all hosts of a state directory share, and may act only while it holds it.
+ */
 import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
@@ -6,18 +9,19 @@ import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
 export interface Claiming {
   readonly register: Register;
   readonly entity: string;
-  /** Of this one attempt: the one before it may still be stopping, under the same work. */
+  /** The holder's id. It is unique to this attempt, because an earlier attempt at the same request may still be stopping. */
   readonly who: string;
-  /** Renewed each third of it; a handler that is told to stop has half of it more. */
+  /** The lease is renewed every third of this time. A handler that is aborted gets another half of it to stop. */
   readonly leaseMs: number;
   readonly signal: AbortSignal;
-  /** The shard is gone: nothing is renewed or given back any more. */
+  /** Aborted when the shard closes. The lease is then neither renewed nor released. */
   readonly closed: AbortSignal;
 }
 
 /**
- * Waits for the claim, acts, and gives it back when the act has ended. The signal of the act says that it has to: nobody wants it any more,
- * or the claim is lost. An act that goes on all the same keeps others waiting; one that lost its claim does not count.
+ * Waits for the claim, runs `act` with its fencing token, and releases the claim when `act` ends. The signal passed to `act`
+ * aborts if the request is cancelled or the claim is lost. An `act` that ignores a cancellation keeps others waiting. If the
+ * claim was lost, its result is discarded and the call rejects.
  */
 export async function underClaim<T>(
   { register, entity, who, leaseMs, signal, closed }: Claiming,

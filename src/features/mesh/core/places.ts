@@ -1,6 +1,7 @@
 /**
- * Who sits where: the hosts of the orchestrator, of the coordinators and of the agents. Owns the rule that gives each sector a coordinator
- * and each cluster a host, and the clusters that were moved since. It knows names, no health.
+ * The placement of a numbered mesh: which hosts run the root (the orchestrator), the regional coordinators and the agents.
+ * Sectors are assigned to coordinators, and clusters of agents to hosts, round-robin. Clusters that were moved since are tracked
+ * as exceptions. It knows nothing about health.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { Need } from '../../../core/structures/index.ts';
@@ -9,19 +10,22 @@ import { type Shape, SHAPE, Topology } from './topology.ts';
 export interface MeshLayout {
   readonly shape?: Shape;
   readonly classCounts?: readonly number[];
-  /** Audience of the orchestrator's host: `host:<realm>/<host>`. */
+  /** The address of the root's host: `host:<realm>/<host>`. */
   readonly root: string;
-  /** Of the hosts whose rooms coordinate sectors; on one machine the root alone. */
+  /** The addresses of the coordinators' hosts. On a single machine this is only the root. */
   readonly regions: readonly string[];
-  /** Of the hosts that agents live on. */
+  /** The addresses of the hosts that run agents. */
   readonly hosts: readonly string[];
-  /** Of these hosts those that are far away, by number: they say how their agents are every 5 s, the others every second. */
+  /** Indexes into `hosts` of the remote ones. They send a heartbeat every 5 s, and the others every second. */
   readonly remote?: readonly number[];
-  /** In which a message from the root reaches every agent's host, p99.9. */
+  /** The time that a message takes from the root to every agent's host, at p99.9. */
   readonly treeMs?: number;
-  /** What agents of each class are expected to take before anybody measured them, ms; default: what such classes take anywhere. */
+  /**
+   * The expected latencies of each agent class before any measurement, in milliseconds. The default is the priors in
+   * `classes.ts`.
+   */
   readonly expected?: { readonly forwardMs: readonly number[]; readonly serviceMs: readonly number[] };
-  /** What agents of each class can do; default: what the classes are for. */
+  /** The capabilities of each agent class. The default is `SKILLS`. */
   readonly skills?: readonly (readonly Need[])[];
 }
 
@@ -45,7 +49,7 @@ export class Places {
   readonly layout: MeshLayout;
   readonly treeMs: number;
   readonly skills: readonly (readonly Need[])[];
-  /** By cluster, where it is not the host that the rule gives. */
+  /** The host of each cluster that is not on its default host. */
   readonly #moved = new Map<number, number>();
   #agentsOf: (Uint32Array | null)[];
 
@@ -67,12 +71,12 @@ export class Places {
     return this.#moved.get(cluster) ?? cluster % this.layout.hosts.length;
   }
 
-  /** How often it says how its agents are. */
+  /** Returns the host's heartbeat interval. */
   beatMs(host: number): number {
     return this.layout.remote?.includes(host) === true ? REMOTE_BEAT_MS : BEAT_MS;
   }
 
-  /** By number; a heartbeat counts them in this order. */
+  /** Returns the host's agents in ascending order, which is also their order in its heartbeats. */
   agentsOn(host: number): Uint32Array {
     const known = this.#agentsOf[host];
     if (known !== null && known !== undefined) return known;
@@ -88,13 +92,13 @@ export class Places {
     this.changed();
   }
 
-  /** The topology grew, or a cluster moved. */
+  /** Clears the cached agent lists. Call it when the topology grows or a cluster moves. */
   changed(): void {
     this.#agentsOf = this.layout.hosts.map(() => null);
   }
 }
 
-/** `first, count, first, count`: all agents of a host are a few numbers. Agents come in any order. */
+/** Run-length encodes agent numbers as `first, count, first, count, ...`. The input may be in any order. */
 export function runsOf(agents: ArrayLike<number>): number[] {
   const runs: number[] = [];
   for (let i = 0; i < agents.length; i++) {
@@ -106,7 +110,7 @@ export function runsOf(agents: ArrayLike<number>): number[] {
   return runs;
 }
 
-/** `host:realm/host/room` without the room. */
+/** Strips the actor's name from an address of the form `host:<realm>/<host>/<actor>`. */
 export function hostPart(source: string): string {
   const slash = source.indexOf('/', source.indexOf('/') + 1);
   return slash === -1 ? source : source.slice(0, slash);

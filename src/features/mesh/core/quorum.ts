@@ -1,6 +1,7 @@
 /**
- * Enough ready, not too many in conflict, not too many unknown: the answer of a set of agents that has three states, always over
- * everybody who was invited. Late and abstaining ones are invited and not ready, so that leaving out the slow never helps.
+ * Quorum decisions for a mesh operation, in which agents prepare and then commit at a target time T. An agent is ready, in
+ * conflict, or in transit (no reply yet). A quorum needs enough ready agents and not too many of the other two. Shares are always
+ * taken over all invited agents, including late and abstaining ones, so that leaving out slow agents never helps.
  */
 import { assert } from '../../../core/kernel/index.ts';
 
@@ -8,7 +9,7 @@ export interface Tally {
   readonly invited: number;
   readonly ready: number;
   readonly conflict: number;
-  /** Asked, and nothing heard yet. */
+  /** Agents that were instructed and have not replied yet. */
   readonly transit: number;
 }
 
@@ -22,7 +23,7 @@ export const QUORUM: QuorumRule = { readyMin: 0.95, conflictMax: 0.05, transitMa
 
 export interface Quorum {
   readonly decision: 'PROCEED' | 'WAIT' | 'RESOLVE_CONFLICTS' | 'RETRY';
-  /** Ready share less half of the conflict share, 0..1. */
+  /** The ready share minus half of the conflict share, from 0 to 1. */
   readonly confidence: number;
   readonly reason: string;
 }
@@ -49,12 +50,12 @@ export function trinaryQuorum(tally: Tally, rule: QuorumRule = QUORUM): Quorum {
 export interface BeforeT {
   readonly now: number;
   readonly target: number;
-  /** What a broadcast needs to reach everybody (p99.9 of the tree), and the widest stated clock bound. */
+  /** The time that a broadcast takes to reach every agent (p99.9). `boundMs` is the widest reported clock error bound. */
   readonly treeMs: number;
   readonly boundMs: number;
   readonly slides: number;
   readonly slidesMax: number;
-  /** When those in transit are expected, from the lead sketch. */
+  /** When the agents in transit are predicted to be ready. */
   readonly readyAt: number;
 }
 
@@ -63,11 +64,14 @@ export type Verdict =
   | { readonly decision: 'SLIDE'; readonly to: number; readonly quorum: Quorum }
   | { readonly decision: 'ABORT'; readonly why: string; readonly quorum: Quorum };
 
-/** GO is silent. A SLIDE only ever moves T later and only while everybody can still hear it before T: else some would commit at the
- *  old T and some at the new one. After that the choice is GO or ABORT, and an ABORT that comes too late voids the epoch. */
+/**
+ * Decides shortly before T whether to go ahead (GO, which needs no message), postpone T (SLIDE) or ABORT. T is postponed only
+ * while the change can still reach every agent before T; otherwise some would commit at the old T and some at the new one. If an
+ * ABORT arrives too late, the commits of that epoch are not counted.
+ */
 export function decideBeforeT(tally: Tally, at: BeforeT, rule: QuorumRule = QUORUM): Verdict {
   const quorum = trinaryQuorum(tally, rule);
-  // Whether transit is within its limit is known at T only; before T it counts as not ready.
+  // The limit on agents in transit applies only at T. Before T they simply count as not ready.
   const { decision } = trinaryQuorum({ ...tally, transit: 0 }, rule);
   if (decision === 'PROCEED') return { decision: 'GO', quorum };
   const reachable = at.target - at.now >= at.treeMs + at.boundMs;

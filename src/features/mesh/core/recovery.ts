@@ -1,10 +1,12 @@
 /**
- * Agents that are gone and how they come back. Owns a ticket for each, when it is tried again, and the look at whether failures spread.
- * It answers with what to do; the coordinator sends it. Durable: `incident`, and `lost`, the agents that went in each hour of the last
- * day. Soft: after a restart whoever is still gone gets a new ticket.
+ * Tracks the lost agents of a mesh coordinator. Each has a ticket with its restart schedule. This file also detects cascading
+ * failures and keeps the incident log. It only returns what to do, and the coordinator sends the requests.
  *
- *   gone ─▶ restored by its host, and told what its peers know ─▶ heard again: closed
- *              └─ twice in vain: escalated, and tried less and less often
+ * It stores the tables `incident` and `lost` (agents lost in each of the last 24 hours). Tickets are not stored: after a restart,
+ * an agent that is still down gets a new one.
+ *
+ *   lost ─▶ restarted by its host with its peers' context ─▶ reports again: ticket closed
+ *              └─ fails twice: escalated, and retried with backoff
  */
 import type { Json, Random } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -20,38 +22,42 @@ export const FAILURE_CLASSES = [
 ] as const;
 export type FailureClass = (typeof FAILURE_CLASSES)[number];
 
-/** What was seen and what was done, for people. */
+/** A failure and the response to it (`done`), for operators to read. */
 export interface Incident {
   readonly at: number;
   readonly failure: FailureClass;
-  /** `sector/7`, `cluster/74`, `agent/812`. */
+  /** The affected target, such as `sector/7`, `cluster/74` or `agent/812`. */
   readonly where: string;
   readonly agents: number;
   readonly done: string;
   readonly escalated: boolean;
-  /** A breaker was opened: no new work there for a while. */
+  /** Whether a circuit breaker was opened, so that the target gets no new work for a while. */
   readonly isolates: boolean;
-  /** Of what comes again and again: so often in a day, since `at`. */
+  /** For a recurring incident, the number of occurrences within a day of `at`. */
   readonly times?: number;
 }
 
-/** Less and less often, for as long as it is gone: what runs on it waits for it. */
+/** Restarts are retried with backoff and without a limit, because work depends on the agent. */
 const AGAIN: RetryPolicy = { baseMs: 2_000, capMs: 300_000, triesMax: Infinity };
-/** A restore that is not answered for so long failed. */
+/** A restart request that is unanswered for this long counts as failed. */
 const ANSWER_MS = 30_000;
-/** The replacement failed as well: somebody has to look. */
+/** After this many failed restarts, the failure is escalated to an operator. */
 const ESCALATED_AFTER = 2;
-/** Some 200 kB; a week of them at most. */
+/** About 200 kB in total. Incidents are also dropped after a week. */
 export const INCIDENTS_MAX = 1_024;
 const DAY_MS = 86_400_000;
 const INCIDENTS_MS = 7 * DAY_MS;
 const HOUR_MS = 3_600_000;
 const DAY_HOURS = 24;
-/** Failures spread when each of three spans has half as many again as the one before, and the last is no chance. */
+/**
+ * Failures are cascading if their count grows by the factor `GROWS` twice in three consecutive spans, and the last span has at
+ * least `SPREADING_MIN`.
+ */
 const SPAN_MS = 5_000;
 const GROWS = 1.5;
 const SPREADING_MIN = 20;
 
+/** `at` is when the next restart is due or, while `asked` is true, when it was requested. */
 interface Ticket {
   readonly since: number;
   tries: number;
@@ -61,12 +67,12 @@ interface Ticket {
 
 export class Recovery {
   readonly #tickets = new Map<number, Ticket>();
-  /** By key of their records, the oldest first. */
+  /** By record key, oldest first. */
   readonly #incidents = new Map<string, Incident>();
-  /** New failures by sector, of the last four spans. */
+  /** New failures by sector, for each of the last four spans. */
   readonly #spans: Map<number, number>[] = [new Map()];
   #spanAt = -Infinity;
-  /** By hour since 1970, and the hours that are not written yet. */
+  /** Lost agents by hour since the epoch. `#counted` has the hours whose count is not stored yet. */
   readonly #lost = new Map<number, number>();
   readonly #counted = new Set<number>();
 
@@ -79,12 +85,12 @@ export class Recovery {
     return this.#tickets.size;
   }
 
-  /** The newest first. */
+  /** Returns the latest incidents, newest first. */
   incidents(limit: number): readonly Incident[] {
     return [...this.#incidents.values()].slice(-limit).toReversed();
   }
 
-  /** `number`: tells incidents of one instant apart. */
+  /** Records an incident. `number` distinguishes incidents with the same timestamp. */
   note(incident: Incident, number: number, out: Effects): void {
     if (incident.times !== undefined && this.#noteAgain(incident, incident.times, out)) return;
     const key = `${String(incident.at).padStart(16, '0')}/${number}`;
@@ -97,7 +103,7 @@ export class Recovery {
     }
   }
 
-  /** Counted where it is noted already. */
+  /** Adds a recurring incident to a matching record of the last day. Returns false if there is none. */
   #noteAgain({ failure, where, at, agents, done }: Incident, times: number, out: Effects): boolean {
     for (const [key, known] of this.#incidents) {
       if (known.times === undefined || known.failure !== failure || known.where !== where || at - known.at >= DAY_MS) continue;
@@ -127,7 +133,7 @@ export class Recovery {
     span.set(sector, (span.get(sector) ?? 0) + 1);
   }
 
-  /** Once for all who went since the last time. */
+  /** Stores the hourly counts that changed since the last call, and drops those older than a day. */
   keepCounts(out: Effects): void {
     for (const hour of this.#counted) {
       out.put('lost', String(hour), this.#lost.get(hour)!);
@@ -145,7 +151,7 @@ export class Recovery {
     return [...this.#lost].reduce((sum, [hour, count]) => sum + (hour > since ? count : 0), 0);
   }
 
-  /** Heard again; answers how long it was gone, null: it was not. */
+  /** Closes the ticket of an agent that is back. Returns how long it was down, or null if it had no ticket. */
   back(agent: number, now: number): number | null {
     const ticket = this.#tickets.get(agent);
     if (ticket === undefined) return null;
@@ -153,7 +159,7 @@ export class Recovery {
     return now - ticket.since;
   }
 
-  /** To be restored now. `again`: those whose last restore failed twice, to be escalated once. */
+  /** Returns the agents to restart now. `escalate` lists those whose restart has just failed for the second time. */
   due(now: number, random: Random): { readonly agents: readonly number[]; readonly escalate: readonly number[] } {
     const agents: number[] = [];
     const escalate: number[] = [];
@@ -181,7 +187,7 @@ export class Recovery {
     ticket.at = retry.ok ? retry.at : Infinity;
   }
 
-  /** By an operator: everybody is tried at once, whatever was tried before. */
+  /** Makes the matching tickets due at once and resets their backoff, on an operator's request. Returns their number. */
   hurry(now: number, isMeant: (agent: number) => boolean): number {
     let count = 0;
     for (const [agent, ticket] of this.#tickets) {
@@ -194,7 +200,7 @@ export class Recovery {
     return count;
   }
 
-  /** The sector in which failures multiply; null: they do not. Called at least once a span. */
+  /** Returns the worst sector if failures are cascading, otherwise null. Call it at least once per span. */
   spreading(now: number): { readonly sector: number; readonly failures: readonly number[] } | null {
     if (now - this.#spanAt < SPAN_MS) return null;
     this.#spanAt = now;

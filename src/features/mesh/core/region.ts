@@ -1,6 +1,6 @@
 /**
- * The state that the parts of a coordinator share: its agents, their measurements, quarantine and incidents. A region is
- * the set of sectors that one coordinator manages.
+ * The state that the parts of a mesh coordinator share: its agents, their measurements, quarantine and incidents. Agents form
+ * clusters, clusters form sectors, and a region is the set of sectors that one coordinator manages.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';

@@ -1,7 +1,9 @@
 /**
- * What is known of each agent, as columns of numbers with one row for each dense id. Owns states, measured values, the impedance
- * score and reliability; routes by capability. The estimator writes what it learned into the same columns. A write is seen by the
- * next read. About 150 B a row, no object for an agent.
+ * A mesh coordinator's table of agents: health, measured latencies, reliability and capabilities. It routes work by capability,
+ * and `Estimator` writes its estimates into the same table.
+ *
+ * Each column is a typed array indexed by agent number, which takes about 150 bytes per agent and no objects. An agent's
+ * "impedance" or "lead" is the predicted time that it needs to be ready, and its score maps that time to 0..1000.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import {
@@ -17,16 +19,19 @@ import { CLASSES, HUMAN, type ImpedanceClass, PRIOR_FORWARD_MS, PRIOR_SERVICE_MS
 import type { MeshLayout } from './places.ts';
 import { extended, type Topology } from './topology.ts';
 
-/** More than 2,000 ms of lead. */
+/** The score above which an agent is degraded: a lead of 2,000 ms. */
 export const DEGRADED_ABOVE = 800;
-/** At most 500 ms of lead. */
+/** The highest score that is routed to by default: a lead of 500 ms. */
 export const ROUTABLE_UP_TO = 500;
-/** After so many observations an agent's own figures outweigh its class's. */
+/** After this many observations, an agent's own measurements outweigh the priors of its class. */
 export const SETTLED_AFTER = 5;
 
-const SPANS = 6; // of ten minutes: the last hour
+const SPANS = 6; // ten-minute spans, which cover the last hour
 const SPAN_MS = 600_000;
-const LEFT_OUT = 65_535; // above every score
+const LEFT_OUT = 65_535; // a cost above every score, which excludes an agent from routing
+/**
+ * Values of `Registry.state`, which are indexes into `HEALTH_STATES`. A state below `OFFLINE` means that the agent is running.
+ */
 export const ACTIVE = 0;
 export const OFFLINE = 2;
 
@@ -40,14 +45,14 @@ export interface AgentRow {
   readonly serviceMs: number;
   readonly queueDepth: number;
   readonly queueAgeMs: number;
-  /** How late timers of its host fire. */
+  /** The event loop lag of its host. */
   readonly wakeLateMs: number;
   readonly heardAt: number;
   readonly context: number;
   /** The lead that the agent needs, in ms, at the quantile of the last refresh. */
   readonly impedanceMs: number;
   readonly impedanceScore: number;
-  /** Of the last hour; null: nothing was asked of it. */
+  /** Its success rate in the last hour, or null if it had no requests. */
   readonly reliability: number | null;
   readonly instability: number;
   readonly state: Health;
@@ -58,7 +63,7 @@ export type Routed =
   | { readonly ok: true; readonly agents: readonly number[] }
   | { readonly ok: false; readonly reason: 'no-capable-agent'; readonly lacking: NoMatch };
 
-/** Of classes anywhere. */
+/** The default latency priors by class. */
 const EXPECTED = { forwardMs: PRIOR_FORWARD_MS, serviceMs: PRIOR_SERVICE_MS } as const;
 
 export class Registry {
@@ -68,20 +73,20 @@ export class Registry {
   forwardMs: Float32Array = new Float32Array(0);
   reverseMs: Float32Array = new Float32Array(0);
   serviceMs: Float32Array = new Float32Array(0);
-  /** How late timers of its host fire, p99: comes on top of every lead. */
+  /** The event loop lag of the agent's host (p99), which is added to every lead. */
   wakeLateMs: Float32Array = new Float32Array(0);
   impedanceMs: Float32Array = new Float32Array(0);
-  /** Slow average of the impedance: what a spike is compared with. */
+  /** A slow moving average of the impedance, used as the baseline for detecting spikes. */
   usualMs: Float32Array = new Float32Array(0);
   score: Uint16Array = new Uint16Array(0);
   queueDepth: Uint16Array = new Uint16Array(0);
   queueAt: Float64Array = new Float64Array(0);
   heardAt: Float64Array = new Float64Array(0);
-  /** First 32 bits of the hash of the loaded context; 0: none was told. */
+  /** The first 32 bits of the hash of the agent's context, or 0 if none was reported. */
   context: Uint32Array = new Uint32Array(0);
-  /** Quantiles .1, .5, .9 of the logarithm of (measured / predicted), three for each agent. */
+  /** Three values per agent: the 0.1, 0.5 and 0.9 quantiles of log(measured / predicted). */
   residual: Float32Array = new Float32Array(0);
-  /** By number, without people. */
+  /** The numbers of all agents except people. */
   everybody: Uint32Array = new Uint32Array(0);
   #succeeded: Uint16Array = new Uint16Array(0); // by agent and span
   #asked: Uint16Array = new Uint16Array(0);
@@ -105,7 +110,7 @@ export class Registry {
     return this.#rows;
   }
 
-  /** Takes in what the topology gained. New agents are offline until they are heard. */
+  /** Adds rows for the agents that the topology gained. New agents are offline until their first heartbeat. */
   grow(): void {
     const { agents, classOf } = this.topology;
     const from = this.#rows;
@@ -145,7 +150,7 @@ export class Registry {
     }
   }
 
-  /** False: the index holds no more different capabilities. */
+  /** Sets an agent's capabilities. Returns false if the index cannot hold any more distinct ones. */
   describe(agent: number, skills: readonly Need[]): boolean {
     if (!this.#matcher.describe(agent, skills)) return false;
     this.#skills.set(agent, skills);
@@ -167,9 +172,9 @@ export class Registry {
     return HEALTH_STATES[this.state[agent]!]!;
   }
 
-  /** Heard from the agent itself or from its live host. Offline ends here; quarantine does not. */
+  /** Records a heartbeat from the agent or its host. This brings an offline agent back, but does not lift a quarantine. */
   heard(agent: number, at: number, queueDepth: number | null = null): void {
-    if (at < this.heardAt[agent]!) return; // an older one came late
+    if (at < this.heardAt[agent]!) return; // out of order
     this.heardAt[agent] = at;
     if (queueDepth !== null) {
       this.queueDepth[agent] = Math.min(queueDepth, 65_535);
@@ -181,7 +186,7 @@ export class Registry {
   setImpedance(agent: number, leadMs: number): void {
     this.impedanceMs[agent] = leadMs;
     const usual = this.usualMs[agent]!;
-    const isNew = this.observations[agent]! < SETTLED_AFTER; // what its class is expected to be is not what it is used to
+    const isNew = this.observations[agent]! < SETTLED_AFTER; // a prior is no baseline for spikes
     this.usualMs[agent] = isNew ? leadMs : usual + 0.02 * (Math.min(leadMs, 2 * usual) - usual);
     const score = impedanceScore(leadMs);
     this.score[agent] = score;
@@ -192,12 +197,12 @@ export class Registry {
   record(agent: number, now: number, succeeded: boolean): void {
     this.#turnTo(now);
     const at = agent * SPANS + (this.#span % SPANS);
-    if (this.#asked[at] === 65_535) return; // 65,535 in ten minutes: the share is known
+    if (this.#asked[at] === 65_535) return; // the counter is full, and the rate is known well enough
     this.#asked[at]! += 1;
     if (succeeded) this.#succeeded[at]! += 1;
   }
 
-  /** Share of successes in the last hour, 0..1; null where nothing was asked. */
+  /** Returns the success rate in the last hour from 0 to 1, or null if there were no requests. */
   reliability(agent: number, now: number): number | null {
     this.#turnTo(now);
     let [asked, succeeded] = [0, 0];
@@ -233,7 +238,10 @@ export class Registry {
     };
   }
 
-  /** Of the capable agents that are wanted those with the smallest impedance, none above `scoreMax`; a new one only where all are new. */
+  /**
+   * Returns up to `limit` capable agents that pass `isWanted`, lowest impedance first and none above `scoreMax`. Agents with few
+   * observations are used only if there are no others.
+   */
   route(
     needs: readonly Need[],
     limit: number,
@@ -251,7 +259,7 @@ export class Registry {
     return { ok: false, reason: 'no-capable-agent', lacking: this.lacking(needs) };
   }
 
-  /** What was measured of so many agents from `first` on, four figures for each, in thousandths: for a backup. */
+  /** Exports the measurements of `count` agents from `first` on for a backup: four values each, multiplied by 1,000. */
   measured(first: number, count: number): readonly number[] {
     const figures: number[] = [];
     for (let agent = first; agent < Math.min(this.#rows, first + count); agent++)
@@ -260,7 +268,7 @@ export class Registry {
     return figures;
   }
 
-  /** From a backup. That was then: it counts, and a few observations of today count more. */
+  /** Imports measurements from a backup. Their observation count is capped, so that new samples soon outweigh them. */
   recall(first: number, figures: readonly number[]): void {
     for (let i = 0; i < figures.length && first + i / 4 < this.#rows; i += 4) {
       const agent = first + i / 4;
@@ -271,7 +279,7 @@ export class Registry {
     }
   }
 
-  /** Everybody who has the capabilities and is up, by number: who is slow too. */
+  /** Returns the numbers of all running agents that have the capabilities, including slow ones. */
   capable(needs: readonly Need[]): readonly number[] {
     return this.#matcher.match({ needs, limit: this.#rows });
   }
@@ -280,7 +288,7 @@ export class Registry {
     return this.#matcher.whyNobody({ needs, limit: 0 });
   }
 
-  /** Agents by state: of a cluster, or of all. */
+  /** Returns the agent counts by state for a cluster, or for the whole mesh. */
   counts(cluster: number | null = null): HealthCounts {
     const { agents, clusters, shape } = this.topology;
     return this.#health.agents(cluster === null ? agents + clusters + shape.sectors : agents + cluster);
@@ -299,13 +307,13 @@ export class Registry {
   }
 }
 
-/** 1000 L / (L + 500): monotone, 500 ms is 500, 2,000 ms is 800, 4,500 ms is 900; never reaches 1000. */
+/** Maps a lead L to 1000 L / (L + 500): 500 ms scores 500, 2,000 ms scores 800 and 4,500 ms scores 900. */
 export function impedanceScore(leadMs: number): number {
   if (!(leadMs >= 0)) assert(false, `a lead of ${leadMs} ms`);
   return leadMs === Infinity ? 1000 : Math.round((1000 * leadMs) / (leadMs + 500));
 }
 
-/** Robust coefficient of variation: (q90 - q10) / (2.56 q50) of the residual; here of its logarithm, where q50 divides out. */
+/** Returns a robust coefficient of variation, (q90 - q10) / (2.56 q50). The residuals are logarithms, so q50 cancels out. */
 export function instabilityOf(residual: Float32Array, agent: number): number {
   return (residual[agent * 3 + 2]! - residual[agent * 3]!) / 2.56;
 }
@@ -316,6 +324,7 @@ function rollupOf({ agents, clusters, shape, clusterOf, sectorOf }: Topology): H
   for (let agent = 0; agent < agents; agent++) parent[agent] = agents + clusterOf[agent]!;
   for (let cluster = 0; cluster < clusters; cluster++) parent[agents + cluster] = agents + clusters + sectorOf[cluster]!;
   parent[root] = -1;
-  // A cluster or sector is as its child at 95 %: one bad agent of thirty is no bad cluster.
+  // A cluster or sector takes the health of its child at the 95th percentile, so one bad agent in thirty does not make a bad
+  // cluster.
   return new HealthRollup(parent, [{ permille: 950 }, { permille: 950 }, { permille: 950 }]);
 }

@@ -1,4 +1,7 @@
-/** Requests to hosts to restart or reload agents with a good context, and which of them are still unanswered. */
+/**
+ * A mesh coordinator's requests to hosts to restart or reload agents, and which of them are still unanswered. Each request names
+ * the context to load: the hash of the broadcasts that the agent's healthy peers have received.
+ */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { OFFLINE } from './registry.ts';
@@ -61,7 +64,7 @@ export class Restores {
     for (const [id, { agents }] of this.#pending) if (agents.includes(agent)) this.#pending.delete(id);
   }
 
-  /** The majority context of the cluster, else of its second parent's sector, else of the region. */
+  /** Returns the majority context of the cluster. It falls back to the cluster's backup sector, and then to the whole region. */
   #goodContext(cluster: number): GoodContext {
     const { topology } = this.#region.places;
     const second = topology.secondSectorOf[cluster]!;

@@ -1,6 +1,6 @@
 /**
- * How much of the time the mesh did its service, and how long it took to have it back: by day how long it was up and how long with 95 % of its
- * agents, and the outages of sectors and clusters that are over. Owns these counts; it decides nothing. Durable: `day`, `outage`.
+ * Availability statistics of a mesh, for reports. `Availability` counts each day's uptime and the part of it with at least 95 %
+ * of the agents. `Outages` records how long sectors and clusters of agents were down. Stores the tables `day` and `outage`.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -8,20 +8,20 @@ import type { Effects } from '../../../core/ports/index.ts';
 const DAY_MS = 86_400_000;
 const DAYS_KEPT = 31;
 const OUTAGES_KEPT = 256;
-/** What a crash may take of a day's count, as long as nothing changes. */
+/** How often the day's counts are stored while nothing changes. A crash loses at most this much. */
 const KEEP_EVERY_MS = 60_000;
-/** A mesh that is starting has no outage yet. */
+/** Time spent below full service in this period after the start is not counted. */
 const STARTING_MS = 10_000;
 export const SERVING_PERMILLE = 950;
 
 export interface ServiceDay {
-  /** Since 1970, UTC. */
+  /** Days since the Unix epoch, in UTC. */
   readonly day: number;
   up_ms: number;
   full_ms: number;
 }
 
-/** Of one kind that ended together: what had one cause is one outage. */
+/** The sectors or clusters that recovered at the same time. They count as one outage, since they probably had one cause. */
 export interface Outage {
   readonly at: Millis;
   readonly kind: 'sector' | 'cluster';
@@ -32,13 +32,13 @@ export interface Outage {
 export interface Service {
   readonly at: Millis;
   readonly days: readonly ServiceDay[];
-  /** The oldest first. */
+  /** Past outages, oldest first. */
   readonly outages: readonly Outage[];
-  /** Still down, and since when. */
+  /** The sectors and clusters that are still down, and since when. */
   readonly open: readonly { readonly where: string; readonly since: Millis }[];
-  /** Agents that were gone in the last 24 h, most of them for a second. */
+  /** Agents lost in the last 24 hours. Most are back within a second. */
   readonly lost: number;
-  /** When a backup of it was written last, also by a mesh before this one. */
+  /** When the last backup was written, possibly before a restart. */
   readonly backedUpAt: Millis | null;
 }
 
@@ -68,7 +68,7 @@ export class Availability {
     return { upMs, fullMs };
   }
 
-  /** Once a second. What was before the first is nobody's time. */
+  /** Adds the time since the previous call. Call it once a second; the first call only starts the clock. */
   count(isFull: boolean, now: Millis, out: Effects): void {
     const before = this.#at;
     if (before === null && !isFull && now - this.#startedAt < STARTING_MS) return;
@@ -106,7 +106,7 @@ export class Outages {
     return [...this.#since].map(([where, since]) => ({ where, since }));
   }
 
-  /** Who is down now, of all that were looked at. */
+  /** Updates the outages from the complete set of sectors and clusters that are down now. */
   look(down: ReadonlySet<string>, now: Millis, out: Effects): void {
     const ended = { sector: [] as number[], cluster: [] as number[] };
     for (const [where, since] of this.#since)

@@ -1,6 +1,7 @@
 /**
- * What a coordinator says upward about all its agents together: their leads as a sketch for each class, the mean impedance of each
- * sector, and who is the best for each capability. Owns one walk through them, a slice at a time, so that no input takes long.
+ * Summarizes a mesh coordinator's agents for its report to the root: a quantile sketch of their predicted latency ("lead" or
+ * "impedance") per class, the mean per sector, and the best agent for each capability. A `Survey` is one pass over the agents,
+ * split into slices so that no actor input takes long.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { QuantileSketch } from '../../../core/structures/index.ts';
@@ -10,10 +11,10 @@ import { CLASSES, HUMAN } from './classes.ts';
 import type { Places } from './places.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
-/** In one input: a fifth of a millisecond once it is compiled, and one before. */
+/** Agents per input. They take 0.2 ms, or 1 ms before JIT compilation. */
 const SLICE_AGENTS = 4_096;
 const BEST_MAX = 64;
-/** Of sectors whose clusters are merged in one input. */
+/** Sectors whose cluster sketches are merged in one input. */
 const SECTORS_AT_ONCE = 8;
 
 export class Survey {
@@ -26,13 +27,13 @@ export class Survey {
   readonly #sums: Float64Array;
   readonly #counts: Float64Array;
   readonly #best = new Map<string, { capability: string; agent: number; score: number }>();
-  readonly #worst = CLASSES.map(() => Infinity); // of the best ones for what a class can do
-  /** Still to be merged. */
+  readonly #worst = CLASSES.map(() => Infinity); // by class: the worst score among the best agents for its capabilities
+  /** The sectors that remain to be merged. */
   readonly #sectors: number[] = [];
-  /** By sector of the region that was named; null: none was. */
+  /** One sketch for each sector of the region, or null if no region was given. */
   readonly sectorLeads: number[][] | null;
 
-  /** `region`: also a sketch for each of its sectors. */
+  /** With a `region`, the survey also builds a sketch for each of that region's sectors. */
   constructor(places: Places, registry: Registry, breakers: Breakers, agents: Uint32Array, region: number | null) {
     this.#places = places;
     this.#registry = registry;
@@ -44,7 +45,7 @@ export class Survey {
     for (let sector = 0; sector < sectors; sector++) if (places.regionOf(sector) === region) this.#sectors.push(sector);
   }
 
-  /** The next agents, and then sectors. True: there are no more. */
+  /** Processes the next slice of agents, and after them the next sectors. Returns true when the survey is complete. */
   walk(now: number): boolean {
     const { classOf, clusterOf, sectorOf } = this.#places.topology;
     const { state, impedanceMs } = this.#registry;
@@ -62,13 +63,13 @@ export class Survey {
         this.#sums[sector]! += impedanceMs[agent]!;
         this.#counts[sector]! += 1;
       }
-      // Most agents are no candidates at a glance.
+      // This cheap check rules out most agents as the best for any capability.
       if (this.#registry.score[agent]! < this.#worst[agentClass]!) this.#compare(agent, agentClass, isRoutable);
     }
     return until === this.#agents.length && this.#sectors.length === 0;
   }
 
-  /** A cluster's sketch is what its lead says upward; its sector is the sum of them. */
+  /** Builds the next sectors' sketches by merging those of their clusters. */
   #mergeSectors(): boolean {
     for (const sector of this.#sectors.splice(0, SECTORS_AT_ONCE)) {
       const all = leadSketch();
@@ -87,7 +88,7 @@ export class Survey {
     this.#worst[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => scoreOf(capability)));
   }
 
-  /** By class: bucket, count, bucket, count. */
+  /** The sketch of each class, flattened as bucket, count, bucket, count, ... */
   get leads(): number[][] {
     return this.#sketches.map((sketch) => [...sketch.entries()].flat());
   }
@@ -96,7 +97,7 @@ export class Survey {
     return [...this.#best.values()].slice(0, BEST_MAX);
   }
 
-  /** Of the active agents of a sector that are no people. */
+  /** Returns the mean over the sector's active agents, excluding people. */
   meanImpedanceMs(sector: number): number {
     return this.#counts[sector] === 0 ? 0 : this.#sums[sector]! / this.#counts[sector]!;
   }

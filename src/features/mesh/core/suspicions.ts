@@ -1,25 +1,28 @@
 /**
- * Agents that say something else than their peers. Owns who is under suspicion, and how often each contradicted its cluster; it hears what was
- * answered to one question at a time. Two looks, because a sample of a mesh has hardly two members of one cluster, and what is true may
- * depend on where one is:
+ * Detects faulty mesh agents whose answers keep contradicting their peers'. It receives the answers to one question at a time.
+ * There are two stages, because a sample rarely has two agents of one cluster, and the right answer may depend on the cluster:
  *
- *   alone in its class, over all answers ─▶ suspected: asked again, with some of its cluster ─▶ they say the same: trusted
- *                                                                                            └▶ alone there too, five times: guilty
+ *   disagrees with its class ─▶ suspect: asked again with peers of its cluster ─▶ agrees with them: trusted
+ *                                                                              └▶ disagrees five times: reported
  *
- * Who has a fact of its own stands alone whenever that is asked, and is right: another time is another question, or another answer of all
- * others. Whoever has another context than most knows something else, and contradicts nobody. Soft: after a restart everybody is trusted again.
+ * An agent may correctly differ on one local fact, so a repeat counts only if the question or the peers' answer has changed. An
+ * agent whose context (the broadcasts that it received) differs from the majority's is not compared. Nothing is stored, so all
+ * agents are trusted again after a restart.
  */
 
-/** So many of a hundred peers say the same, or there is nothing to contradict. */
+/** The share of peers that must agree before an answer can be contradicted. */
 const AGREED_PERCENT = 80;
 export const PEERS_MIN = 5;
-/** So often in a row is no opinion. Three are not enough: who leads, and has a full disk, truly stands alone on three questions. */
+/**
+ * Consecutive contradictions before an agent is reported. Three are too few: a cluster's lead with a full disk correctly differs
+ * on three questions.
+ */
 const STRIKES = 5;
-/** Questions that were asked together are one occasion, and what hosts say of contexts has come by then. */
+/** Contradictions within this time count once. It also gives hosts time to report changed contexts. */
 const APART_MS = 1_000;
-/** Older ones are forgotten; who lies is met again. */
+/** The oldest suspects beyond this are forgotten. A faulty agent will be found again. */
 const SUSPECTS_MAX = 4_096;
-/** Newest suspects: more are not looked at with one question. */
+/** The most suspects that are asked again with one question, newest first. */
 const LOOKED_AT_MAX = 64;
 
 export interface Contradiction {
@@ -29,7 +32,7 @@ export interface Contradiction {
   readonly peersSaid: string;
 }
 
-/** Each by agent. */
+/** Arrays indexed by agent number. */
 export interface Peers {
   readonly classOf: ArrayLike<number>;
   readonly clusterOf: ArrayLike<number>;
@@ -39,22 +42,24 @@ export interface Peers {
 interface Suspicion {
   readonly times: number;
   readonly at: number;
-  /** What it contradicted: the question, and what its peers said. */
+  /** The last contradiction: the question and the peers' answer. */
   readonly fact: string;
 }
 
 const NONE: Suspicion = { times: 0, at: -Infinity, fact: '' };
 
 export class Suspicions {
-  /** The newest last: what was just seen is looked at first, and nothing old stands in its way. */
+  /** In insertion order, newest last. The newest are asked again first, so that old entries cannot crowd them out. */
   readonly #suspects = new Map<number, Suspicion>();
 
-  /** To be asked again, the most urgent first. */
+  /** The suspects to ask again, newest first. */
   get agents(): readonly number[] {
     return [...this.#suspects.keys()].slice(-LOOKED_AT_MAX).toReversed();
   }
 
-  /** What agents answered to one question, '' for nothing; answers who contradicted its cluster once too often. */
+  /**
+   * Processes the answers to one question, where '' means no answer. Returns the agents that reached `STRIKES` contradictions.
+   */
   hear(question: string, answers: ReadonlyMap<number, string>, by: Peers, now: number): readonly Contradiction[] {
     const spoke = [...answers].filter(([, said]) => said !== '').map(([agent]) => agent);
     const known = majorityOf(spoke.map((agent) => by.context[agent])).value;
@@ -68,7 +73,7 @@ export class Suspicions {
     const guilty: Contradiction[] = [];
     for (const cluster of grouped(peers, by.clusterOf)) {
       const agreed = agreedOn(cluster, answers);
-      if (agreed === null) continue; // nothing to contradict: who is suspected stays so
+      if (agreed === null) continue; // no consensus, so suspects stay suspects
       const fact = `${question}\n${agreed}`;
       for (const agent of cluster) {
         const said = answers.get(agent)!;
@@ -100,7 +105,7 @@ function grouped(agents: readonly number[], groupOf: ArrayLike<number>): Iterabl
   return groups.values();
 }
 
-/** What nearly all of them say; null: there is no such thing, or they are too few to tell. */
+/** Returns the answer that nearly all of the agents gave, or null if there is none or they are too few. */
 function agreedOn(agents: readonly number[], answers: ReadonlyMap<number, string>): string | null {
   const { value, count } = majorityOf(agents.map((agent) => answers.get(agent)!));
   return agents.length >= PEERS_MIN && count * 100 >= AGREED_PERCENT * agents.length ? value : null;

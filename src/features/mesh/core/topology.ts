@@ -1,7 +1,8 @@
 /**
- * The shape of a mesh: agents in clusters, clusters in sectors, and who leads. Owns dense ids that are never reused, the two
- * parents of each cluster, and the roles. A role is held by a member of the mesh, so that any healthy one can take it over.
- * It knows nothing of health or time: the caller says who is healthy.
+ * The structure of a numbered mesh: agents form clusters, and clusters form sectors. Agents have consecutive numbers that are
+ * never reused. Each cluster has a parent sector and a second one as a backup. The roles of cluster lead and sector coordinator
+ * are held by ordinary agents, so any healthy one can take over. This file knows nothing about health or time; the caller says
+ * which agents are healthy.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { CLASS_COUNTS, CLASSES, HUMAN } from './classes.ts';
@@ -13,7 +14,7 @@ export interface Shape {
 }
 
 export const SHAPE: Shape = { sectors: 100, clustersPerSector: 10, agentsPerCluster: 30 };
-export const AGENTS_MAX = 1_048_576; // columns of the registry at 160 B each are then 168 MB
+export const AGENTS_MAX = 1_048_576; // the registry then takes 168 MB, at 160 bytes per agent
 const SECTORS_MAX = 4_096;
 
 export interface Growth {
@@ -26,23 +27,23 @@ export class Topology {
   readonly shape: Shape;
   agents = 0;
   clusters = 0;
-  /** By agent. */
+  /** `classOf` and `clusterOf` are indexed by agent. */
   classOf: Uint8Array = new Uint8Array(0);
   clusterOf: Int32Array = new Int32Array(0);
-  /** By cluster. The second parent is of another sector; -1 where there is one sector only. */
+  /** These four arrays are indexed by cluster. `secondSectorOf` is the backup sector, or -1 if there is only one sector. */
   sectorOf: Int32Array = new Int32Array(0);
   secondSectorOf: Int32Array = new Int32Array(0);
   lead: Int32Array = new Int32Array(0);
   backupLead: Int32Array = new Int32Array(0);
-  /** By sector. */
+  /** `coordinator` and `backupCoordinator` are indexed by sector. */
   readonly coordinator: Int32Array;
   readonly backupCoordinator: Int32Array;
   readonly #sectorClusters: readonly number[][];
   readonly #sectorAgents: Int32Array;
-  #placeOf = new Uint16Array(0); // of an agent in its cluster
-  readonly #members: number[][] = []; // by cluster, in the order of their places
+  #placeOf = new Uint16Array(0); // each agent's position in its cluster
+  readonly #members: number[][] = []; // by cluster, in order of position
 
-  /** `classCounts` fills the shape; without it the usual mix is scaled to the shape. */
+  /** `classCounts` is the number of agents of each class. By default, the standard mix is scaled to fill the shape. */
   constructor(shape: Shape = SHAPE, classCounts: readonly number[] = mixOf(capacityOf(shape))) {
     const { sectors, clustersPerSector, agentsPerCluster } = shape;
     for (const [name, value] of Object.entries(shape))
@@ -56,8 +57,8 @@ export class Topology {
     this.backupCoordinator = new Int32Array(sectors).fill(-1);
     this.#sectorClusters = Array.from({ length: sectors }, () => []);
     this.#sectorAgents = new Int32Array(sectors);
-    // Agents of one class share a cluster, clusters of one class are dealt out to all sectors: a lost sector costs 1 % of
-    // each class and not all of one.
+    // Agents of one class share a cluster, and clusters are dealt out to the sectors round-robin. Losing one of 100 sectors then
+    // costs 1 % of each class rather than all of one.
     for (let cluster = 0; cluster < sectors * clustersPerSector; cluster++) this.#openCluster(cluster % sectors);
     this.#reserve(total);
     let agent = 0;
@@ -67,7 +68,7 @@ export class Topology {
     for (let sector = 0; sector < sectors; sector++) this.takeOver(sector, () => true);
   }
 
-  /** Members of a cluster in the order of their places. */
+  /** Returns the agents of a cluster in order of position. */
   members(cluster: number): readonly number[] {
     return this.#members[cluster]!;
   }
@@ -76,7 +77,10 @@ export class Topology {
     return this.#sectorClusters[sector]!;
   }
 
-  /** The next member of the same cluster and class, around in a circle: of n healthy members each stands by for one. -1: nobody. */
+  /**
+   * Returns the next healthy agent of the same cluster and class, wrapping around, or -1 if there is none. If all are healthy,
+   * each is the standby of exactly one other.
+   */
   standbyOf(agent: number, isHealthy: (agent: number) => boolean): number {
     const members = this.#members[this.clusterOf[agent]!]!;
     const agentClass = this.classOf[agent];
@@ -89,8 +93,10 @@ export class Topology {
     return -1;
   }
 
-  /** More agents of one class. `existing` takes free places first, `new` opens clusters only; a new cluster goes to the sector
-   *  with the fewest agents. */
+  /**
+   * Adds agents of one class. `existing` fills free positions first, and `new` only opens new clusters. A new cluster goes to the
+   * sector with the fewest agents.
+   */
   add(count: number, agentClass: number, where: 'existing' | 'new' = 'existing'): Growth {
     assert(Number.isInteger(count) && count >= 1, `the number of new agents must be at least 1, got ${count}`);
     assert(this.agents + count <= AGENTS_MAX, `cannot add ${count} agents to ${this.agents}: the maximum is ${AGENTS_MAX}`);
@@ -113,7 +119,10 @@ export class Topology {
     return { firstAgent, agents: count, newClusters };
   }
 
-  /** The lead is gone: its backup leads, the first healthy member is the next backup. False: nobody in the cluster is healthy. */
+  /**
+   * Replaces a cluster's lead with its backup, and makes the first other healthy agent the backup. Returns false if no healthy
+   * agent can take over.
+   */
   promote(cluster: number, isHealthy: (agent: number) => boolean): boolean {
     const backup = this.backupLead[cluster]!;
     const fit = this.members(cluster).filter(isHealthy);
@@ -124,7 +133,10 @@ export class Topology {
     return true;
   }
 
-  /** The coordinator is gone: the backup takes the sector, and a lead of another cluster becomes the next backup. */
+  /**
+   * Replaces a sector's coordinator with its backup, and picks a new backup from another cluster. Returns false if no healthy
+   * agent can take over.
+   */
   takeOver(sector: number, isHealthy: (agent: number) => boolean): boolean {
     const gone = this.coordinator[sector]!;
     const fit: number[] = [];
@@ -148,7 +160,7 @@ export class Topology {
     this.lead = extended(this.lead, this.clusters);
     this.backupLead = extended(this.backupLead, this.clusters);
     this.#members.push([]);
-    // The clusters of one sector have their second parents in different sectors, so that its loss loads many a little.
+    // Spread the backup sectors of a sector's clusters, so that its loss adds a little load to many others.
     const ordinal = this.#sectorClusters[sector]!.push(cluster) - 1;
     this.sectorOf[cluster] = sector;
     this.secondSectorOf[cluster] = sectors === 1 ? -1 : (sector + 1 + (ordinal % (sectors - 1))) % sectors;
@@ -182,13 +194,13 @@ function capacityOf({ sectors, clustersPerSector, agentsPerCluster }: Shape): nu
   return sectors * clustersPerSector * agentsPerCluster;
 }
 
-/** The usual mix for so many agents; what rounding leaves over is class A. */
+/** Returns the default number of agents of each class for this total. The remainder from rounding goes to class A. */
 export function mixOf(agents: number): readonly number[] {
   const [, ...others] = CLASS_COUNTS.map((count) => Math.floor((count * agents) / 30_000));
   return [agents - others.reduce((sum, count) => sum + count, 0), ...others];
 }
 
-/** The same column with room for at least `size`; doubles, so that growth by one stays cheap. */
+/** Returns the array, or a larger copy if it has fewer than `size` elements. Doubling keeps repeated growth cheap. */
 export function extended<T extends Uint8Array | Uint16Array | Uint32Array | Int32Array | Float32Array | Float64Array>(
   column: T,
   size: number,

@@ -1,4 +1,7 @@
-/** What user code did in a two-phase operation, counted once per agent. */
+/**
+ * Timing and outcome counts for two-phase mesh operations. In these, the user's module runs `prepare` for each agent, and then
+ * `commit` at the target time T or `abort`. Each agent's outcome is counted once.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 
 /** How long after T the reports of `commit` and `abort` are waited for. */
@@ -18,14 +21,14 @@ export class OutcomeCounts {
   readonly pending: Set<number> = new Set();
   readonly #counts = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
 
-  /** False if the agent was not called, or its outcome was known. */
+  /** Records an agent's outcome. Returns false if the agent was not called, or its outcome was already known. */
   record(agent: number, outcome: keyof mesh.Outcomes): boolean {
     if (!this.pending.delete(agent)) return false;
     this.#counts[outcome] += 1;
     return true;
   }
 
-  /** Agents that were never called count as missed. */
+  /** Returns the totals for `invited` agents. Agents that were never called count as missed. */
   of(invited: number): mesh.Outcomes {
     const { committed, aborted, failed } = this.#counts;
     const unknown = this.#counts.unknown + this.pending.size;

@@ -1,6 +1,7 @@
 /**
- * Decides whether another shard may use a capability of this one. Trust levels and authorities are granted by the receiver and looked
- * up by the sender's authenticated address, so nothing that a sender claims about itself counts.
+ * Access control between shards (long-lived processes that request work from each other): whether another shard may use a
+ * capability of this one. Trust levels and authorities are granted by the receiver and looked up by the sender's authenticated
+ * address, so nothing that a sender claims about itself counts.
  */
 
 export const TRUST_MIN = 1;

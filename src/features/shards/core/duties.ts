@@ -1,11 +1,14 @@
 /**
- * What this shard does for others, and for itself: each piece from its request to the outcome that goes back. It works under the fence
- * that it was given and never decides who else may; a handler of the program does the work, as an activity that is never run twice
- * by itself: after a crash it is this that decides.
+ * The worker side of a shard, a long-lived process that performs requests for other shards and for itself. A "duty" is one
+ * accepted request, stored from its arrival until its outcome is sent. It carries the requester's fencing token (`fence`); only
+ * the requester decides which shard gets the work.
  *
- *   REQUEST ──▶ waits ──▶ runs ──▶ OUTCOME        crash ──▶ runs again, at most three times        this shard ends or pauses ──▶ HANDOFF
+ * The program's handler runs as an at-most-once activity, so the host never repeats it. After a crash, this class decides whether
+ * to run it again.
  *
- * Durable: each piece until its outcome is on its way.
+ *   REQUEST ──▶ queued ──▶ running ──▶ OUTCOME
+ *   crash ──▶ runs again, up to three runs in all
+ *   this shard retires or is paused ──▶ HANDOFF, which returns the request to the requester
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
@@ -13,7 +16,7 @@ import type { Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 
-const CRASHES_MAX = 3; // work that was there each time the host died may be why it died
+const CRASHES_MAX = 3; // a request that was running at every crash may be their cause
 const DETAIL_CHARS_MAX = 4000;
 
 interface Duty {
@@ -24,28 +27,31 @@ interface Duty {
   readonly entity: string | null;
   readonly input: string;
   readonly until: Millis;
-  /** Fence of the activity: grows with every start. */
+  /** The number of starts so far, used as the activity's fencing token. */
   readonly runs: number;
   readonly crashes: number;
   readonly running: boolean;
   readonly correlation?: string;
   readonly caller?: string;
-  /** When it arrived. */
+  /** When the request arrived. */
   readonly at?: Millis;
-  /** The requester no longer wants it; it keeps its place until the handler has stopped. */
+  /** Set if the requester has cancelled it. It still occupies a slot until the handler has stopped. */
   readonly cancelled?: true;
 }
 
 export interface DutiesOptions {
   readonly me: string;
-  /** Without those that another shard does for this one now. */
+  /** The capabilities that this shard offers, without those that it has delegated to another shard. */
   readonly capabilities: () => readonly string[];
-  /** Handlers that run at the same time. */
+  /** The maximum number of concurrent handlers. */
   readonly atOnce: number;
-  /** Null until the program has said it. */
+  /** The shard's mode, or null until the program has set it. */
   readonly mode: () => fleet.Mode | null;
   readonly access: AccessRules | null;
-  /** The shard that this one helps. Like its own requests, those of its origin need no permission. */
+  /**
+   * If this shard is an autoscaling helper, the shard that started it. Requests from that shard, like its own, need no
+   * permission.
+   */
   readonly origin: string | undefined;
   readonly nameOf: (address: string) => string;
 }
@@ -62,7 +68,7 @@ export interface WorkTotals {
 
 const TABLE = fleet.DUTY_TABLE;
 const URGENT: readonly fleet.Urgency[] = ['critical', 'high', 'medium', 'low'];
-const WITHIN_MS = 600_000; // for a request that does not say how long somebody waits
+const WITHIN_MS = 600_000; // the timeout of a request that specifies none
 
 export class Duties {
   readonly #options: DutiesOptions;
@@ -84,14 +90,14 @@ export class Duties {
     return [...this.#held].map(([id, { fence }]) => ({ id, fence }));
   }
 
-  /** How many pieces by capability. */
+  /** The number of queued and running requests by capability. */
   get busy(): Readonly<Record<string, number>> {
     const busy = new Map<string, number>();
     for (const { capability } of this.#held.values()) busy.set(capability, (busy.get(capability) ?? 0) + 1);
     return Object.fromEntries(busy);
   }
 
-  /** In thousandths of what runs at the same time. */
+  /** Queued and running requests relative to the concurrency limit, in thousandths. */
   get loadPermille(): number {
     return Math.round((1000 * this.#held.size) / this.#options.atOnce);
   }
@@ -116,7 +122,7 @@ export class Duties {
     const denial = this.#checkAccess(data, held?.capability ?? capability, from, turn);
     if (denial !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: denial, final: true }, turn);
     if (held !== undefined) {
-      // It was given up and came back: what runs here already counts under the new fence.
+      // The requester gave up on this shard and then chose it again. The work in progress continues under the new fencing token.
       if (fence > held.fence) this.#put(id, { ...held, from, fence, until: turn.now + within_ms }, turn);
       return;
     }
@@ -147,7 +153,10 @@ export class Duties {
     this.startNext(turn);
   }
 
-  /** Starts what waits, as far as there are places. A shard that is paused or retiring hands it back instead. */
+  /**
+   * Starts queued requests, most urgent first, while there are free slots. A shard that is paused or retiring returns them
+   * instead.
+   */
   startNext(turn: Turn): void {
     const mode = this.#options.mode();
     if (mode === null) return;
@@ -170,20 +179,23 @@ export class Duties {
     }
   }
 
-  /** Hands back some of what waits, as far as others have a place for it: the newest first, which would wait longest. */
+  /**
+   * If overloaded, returns some queued requests for which other shards have capacity. It picks the newest, which would wait
+   * longest.
+   */
   relieve(hasPlace: (capability: string) => boolean, turn: Turn): void {
     if (this.loadPermille <= 1000) return;
     const waiting = [...this.#held].filter(([, { running, capability }]) => !running && hasPlace(capability));
     for (const [id, duty] of waiting.slice(-this.#options.atOnce)) this.#handBack(id, duty, turn);
   }
 
-  /** Takes nothing more, and hands back what has not begun. */
+  /** Stops accepting requests, and returns those that have not started. */
   retire(turn: Turn): void {
     this.#ending = true;
     this.startNext(turn);
   }
 
-  /** Time is over: the rest goes back too. */
+  /** Cancels and returns all remaining requests, when the time for retiring has run out. */
   giveUp(turn: Turn): void {
     for (const [id, duty] of this.#held) {
       turn.out.cancel(keyOf(id));
@@ -195,7 +207,7 @@ export class Duties {
     return this.#held.size;
   }
 
-  /** Why the request is denied, or null. The decision on a guarded capability goes to the ledger either way. */
+  /** Returns why the request is denied, or null. The decision on a guarded capability goes to the ledger either way. */
   #checkAccess(data: fleet.Requested, capability: string, from: string, { out }: Turn): string | null {
     const { me, origin, access, nameOf } = this.#options;
     const required = access?.requirements.get(capability);
@@ -255,12 +267,12 @@ export function senderOf(address: string): string {
 
 type Trace = Pick<fleet.Asked, 'correlation' | 'caller'>;
 
-/** The fields that link a request to its cause, as far as it has them. */
+/** Returns the tracing fields that are set, which link a request to its cause. */
 export function traceOf({ correlation, caller }: Trace): Trace {
   return { ...(correlation === undefined ? {} : { correlation }), ...(caller === undefined ? {} : { caller }) };
 }
 
-/** A halt or the loss of the role stopped the handler, which says nothing about the request. */
+/** Whether a halt or the loss of the shard's role stopped the handler. That is not a failure of the request. */
 function isInterruption(outcome: Outcome): boolean {
   return outcome.status === 'cancelled' || (outcome.status === 'refused' && outcome.refusal.reason === 'halted');
 }

@@ -1,26 +1,30 @@
 /**
- * What the shards know of the things that they look after: by entity and field the values that count, each with who said it. Whoever says
- * something says with it what he had heard, so a later word replaces an earlier one and two that knew nothing of each other both stand:
- * a conflict that people and programs see, and that the next word of who saw both ends. No clock is asked.
+ * The state that shards (long-lived worker processes) share: entities with named fields, replicated to every shard and stored
+ * durably. Each field is a multi-value register. An update carries its author's version number and the versions that the author
+ * had seen, so it replaces exactly the values that the author knew. Concurrent updates are both kept, as a visible conflict,
+ * until a shard that has seen both writes again. No clocks are used.
  *
- *   a: degraded (1) ──heard by b──▶ b: normal (1, saw a 1)      one value
- *   a: degraded (1)      b: normal (1, saw nothing)             two values: a conflict, the same on every shard
+ *   a: degraded (v1) ──seen by b──▶ b: normal (v1, saw a's v1)      one value
+ *   a: degraded (v1)      b: normal (v1, saw nothing)               two values: the same conflict on every shard
  *
- * Durable. Idea: dotted version vectors, Preguica et al. 2012.
+ * In a stored field, `said` lists the current values with their author (`by`), and `past` is the version vector of all updates
+ * that the field has received or knows to be superseded. An entity's `versions` has the latest version received from each shard.
+ *
+ * Based on dotted version vectors (Preguica et al., 2012).
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Json, setField, sha256Hex } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import type { Turn } from './turn.ts';
 
-const ENTITIES_MAX = 1024; // things that one fleet looks after; their parts are fields
+const ENTITIES_MAX = 1024; // per fleet; model the parts of an entity as fields
 const FIELDS_MAX = 64;
-export const ENTITY_CHARS_MAX = 131_072; // half of what a record holds; who had heard whom is the larger part of it
+export const ENTITY_CHARS_MAX = 131_072; // half of the record size limit; version vectors take up most of it
 
 export class Entities {
   readonly #me: string;
   readonly #known = new Map<string, fleet.EntityRecord>();
-  /** By shard: one number over its words that count here. */
+  /** By shard: an order-independent checksum of its current values in this replica. */
   readonly #digests = new Map<string, number>();
 
   constructor(me: string) {
@@ -31,19 +35,20 @@ export class Entities {
     for (const { key, value } of records) this.#keep(key, value as unknown as fleet.EntityRecord);
   }
 
-  /** Equal at two shards that know the same words of `shard`, but for one chance in four billion. */
+  /** Returns the checksum of the current values written by `shard`. Replicas that differ collide with a chance of 1 in 2^32. */
   digest(shard: string): number {
     return this.#digests.get(shard) ?? 0;
   }
 
-  /** A word of this shard, to be told to all; or why it cannot be said. */
+  /** Applies a local change, and returns the deltas to broadcast. Returns an error message if a size limit would be exceeded. */
   share({ entity_id: id, entity_type, changes }: fleet.Shared, turn: Turn): readonly fleet.Delta[] | string {
     const known = this.#known.get(id);
     const { fields = {}, versions = {} } = known ?? {};
     const { [this.#me]: last = 0, ...others } = versions;
     const operation = changes === undefined ? 'delete' : known === undefined ? 'create' : 'update';
     const all = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
-    // What was heard of one field by others alone must not be claimed for another one: it goes in a word of its own.
+    // A field may know of versions only indirectly, through another shard's delta. Claiming to have seen them for other fields
+    // would overwrite values that have not arrived yet, so such a field gets a delta of its own.
     const apart = Object.keys(all).filter((name) =>
       Object.entries(pastOf(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
     );
@@ -63,7 +68,10 @@ export class Entities {
     return `shared state limit exceeded: at most ${ENTITIES_MAX} entities, each with ${FIELDS_MAX} fields and ${ENTITY_CHARS_MAX} characters`;
   }
 
-  /** Words on one entity, in any order and as often as they come. False: there is no room for them. */
+  /**
+   * Merges deltas for one entity. They may arrive in any order and more than once. Returns false if a size limit would be
+   * exceeded.
+   */
   apply(deltas: readonly fleet.Delta[], from: string, { out }: Turn): boolean {
     const { entity_type: type, entity_id: id } = deltas[0]!;
     const known = this.#known.get(id);
@@ -89,7 +97,7 @@ export class Entities {
     this.#known.set(id, record);
   }
 
-  /** What this shard said and still counts, as it was said: for who was not there. */
+  /** Returns this shard's current values as deltas with their original versions, to catch up a shard that missed them. */
   own(): readonly fleet.Delta[] {
     const deltas: fleet.Delta[] = [];
     for (const [id, { type, fields }] of this.#known) {
@@ -111,6 +119,7 @@ export class Entities {
   }
 }
 
+/** Returns the record with one delta from the shard `from` merged in. */
 function heard(
   { type, ...before }: fleet.EntityRecord,
   { changes, version, seen = {} }: fleet.Delta,
@@ -121,7 +130,8 @@ function heard(
     const past = pastOf(fields, name);
     const replaced = latest(seen, { [from]: version - 1 });
     const left = (fields[name]?.said ?? []).filter((each) => each.version > (replaced[each.by] ?? 0));
-    // Somebody who had heard it may have spoken since; then it only replaces what it replaced.
+    // The delta is a duplicate or already superseded if the field's version vector covers it. It then only removes the values
+    // that it replaced.
     const isNew = (past[from] ?? 0) < version;
     const said = isNew ? [...left, { by: from, version, seen, value: value as Json }] : left;
     said.sort((a, b) => (a.by < b.by ? -1 : 1));
@@ -136,6 +146,7 @@ function pastOf(fields: fleet.EntityRecord['fields'], name: string): Versions {
   return Object.hasOwn(fields, name) ? fields[name]!.past : {};
 }
 
+/** Merges two version vectors by taking the maximum for each shard. */
 function latest(one: Versions, other: Versions): Versions {
   const all: Record<string, number> = { ...one };
   for (const [by, version] of Object.entries(other)) all[by] = Math.max(all[by] ?? 0, version);
