@@ -1,6 +1,6 @@
 /**
- * Whether a halt covers a shard. The host enforces halts on handlers by itself; this lets the shard also stop offering and
- * commissioning work. All shards of a process share one connection for each halt record.
+ * Watches whether a halt covers a shard (a long-lived worker process). The host enforces halts on handlers by itself; this lets
+ * the shard also stop offering and assigning work. All shards of a process share one connection to each halt record (`halt.db`).
  */
 import { join } from 'node:path';
 import { type HaltLog, LEASE_LIFE } from '../../core/protocol/index.ts';
@@ -62,7 +62,7 @@ function epochOf(register: HaltRegister): number {
   return logOf(register)?.epoch ?? UNREADABLE;
 }
 
-/** Null if it cannot be read, or follows another machine's record and has no lease from there. */
+/** Returns the halt log, or null if it cannot be read, or if it mirrors another machine's record and its lease has expired. */
 function logOf(register: HaltRegister): HaltLog | null {
   try {
     const log = register.read();

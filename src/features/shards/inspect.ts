@@ -1,4 +1,7 @@
-/** The shards of a state directory as commands see them: running ones over their command sockets, the others by their stores. */
+/**
+ * Lists and retires the shards (long-lived worker processes) of a state directory for `skein shards`. Running shards are queried
+ * over their command sockets, and the others are read from their stores.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
@@ -11,11 +14,11 @@ import { lookAtStore, readStore, type StoreReading } from '../../runtime/embedde
 import type { FleetView, HealthNode } from './core/index.ts';
 import { SharedState } from './shared-state.ts';
 
-const RETIRED_MS_MAX = 60_000; // twice what the default drain times add up to
+const RETIRED_MS_MAX = 60_000; // twice the sum of the default drain times
 const LOOK_MS = 50;
 
 export interface ShardReading {
-  /** The host id, for a shard that has not been opened since shards store their names. */
+  /** The shard's name, or its host id if it was last opened by a release that did not store names. */
   readonly name: string;
   readonly fleet: string;
   readonly address: string;
@@ -39,12 +42,12 @@ export interface ShardReading {
 export interface ShardsReading {
   /** Sorted by fleet and name, without helpers that have stopped. */
   readonly shards: readonly ShardReading[];
-  /** The health graph of each fleet, by its most complete copy. */
+  /** The health graph of each fleet, from the shard with the most complete copy. */
   readonly health: readonly (HealthNode & { readonly fleet: string })[];
   readonly unreadable: readonly { readonly path: string; readonly detail: string }[];
 }
 
-/** `group`: only the shards that were opened with this `fleet` option. */
+/** Reads the shards of a state directory. With `group`, it reads only those that were opened with this `fleet` option. */
 export async function readShards(home: string, group: string | null = null): Promise<ShardsReading> {
   const hosts = join(home, 'hosts');
   const tables = [fleet.SHARD_TABLE, fleet.NEED_TABLE, fleet.DUTY_TABLE, fleet.ENTITY_TABLE, fleet.ENDED_TABLE];
@@ -92,7 +95,7 @@ function storeOf(home: string, host: string): string {
   return join(home, 'hosts', host, 'store.db');
 }
 
-/** Running shards last, and among equals the one with the most updates. */
+/** Sorts the freshest store last: running shards after stopped ones, and then by the number of updates. */
 function byFreshness(a: StoreReading, b: StoreReading): number {
   return Number(a.owner !== null) - Number(b.owner !== null) || updatesOf(a) - updatesOf(b);
 }

@@ -1,4 +1,7 @@
-/** The leases that a shard holds for longer than one request: how they are timed, and the leader lease of autoscaling. */
+/**
+ * The long-lived leases that a shard (a worker process) holds in the coordination store: their common timing, and the election of
+ * the leader that runs autoscaling.
+ */
 import { randomUUID } from 'node:crypto';
 import { fleet } from '../../core/contracts/index.ts';
 import { HeldLease, type HeldLeaseOptions } from '../../core/host/index.ts';
@@ -6,7 +9,7 @@ import type { OpenHost } from '../../platform/open-host.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { callAt } from '../../runtime/embedded/index.ts';
 
-const LEAD_MS = 4000; // for so long nobody leads when the leader has died; each renewal is a synced write
+const LEAD_MS = 4000; // the longest time without a leader after a crash; not shorter, because each renewal is a synced write
 const LEAD_GRACE_MS = 500;
 
 export function leaseOf(register: Register, key: string, who: string): Omit<HeldLeaseOptions, 'onHeld' | 'onLost'> {
@@ -15,14 +18,20 @@ export function leaseOf(register: Register, key: string, who: string): Omit<Held
   return { register, key, who: `${who} ${randomUUID()}`, ttlMs: LEAD_MS, graceMs: LEAD_GRACE_MS, now, after: wait };
 }
 
-/** By fleet: the shards of this process, of which the first contends. They die together, so more contenders would only add load. */
+/**
+ * The shards of this process, by fleet. Only the first contends for the lease: they would all die together, so more would only
+ * add load.
+ */
 const candidates = new Map<string, (() => void)[]>();
 
-/** Contends for the leader lease and tells the room whether it leads. Returns the function that withdraws. */
+/**
+ * Contends for the leader lease, and notifies the shard's actor when it gains or loses it. Returns the function that withdraws.
+ */
 export function standForLeader(host: OpenHost, fleetId: string): () => Promise<void> {
   let token = 0;
   let lease: HeldLease | null = null;
-  const say = (leads: boolean): void => void host.say(fleet.LeadIntent, { token, leads }).catch(() => {}); // it was closed meanwhile
+  // Fails only if the host has closed.
+  const say = (leads: boolean): void => void host.say(fleet.LeadIntent, { token, leads }).catch(() => {});
   const contend = (): void => {
     lease ??= new HeldLease({
       ...leaseOf(host.register!, 'meta-loop', host.address),

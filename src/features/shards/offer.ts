@@ -1,4 +1,7 @@
-/** Typed handlers, and the capability name under which shards negotiate a contract. */
+/**
+ * Typed handlers for shards (long-lived worker processes), and the capability name under which they negotiate work for a
+ * contract.
+ */
 import { checkArgument, is, MessageFailedError, messageOf, sha256Hex } from '../../core/kernel/index.ts';
 import { aContract, type Contract, type Validator } from '../../core/protocol/index.ts';
 import type { Offer, ShardWork } from './types.ts';
@@ -40,12 +43,12 @@ export function capabilityOf(contract: Pick<Contract, 'type'>): string {
   return `${name.slice(0, NAME_CHARS_MAX - DIGEST_CHARS - 1)}_${sha256Hex(type).slice(0, DIGEST_CHARS)}`;
 }
 
-/** A typed sender has applied the defaults already; an untyped one has not. Throws `InvalidDataError`. */
+/** Validates a received value, applying the defaults unless a typed sender already has. Throws `InvalidDataError`. */
 export function received<T>(validator: Validator<T>, value: unknown, what: string): T {
   return validator.check(value) ? value : validator.parse(value, what);
 }
 
-/** Makes an error final: no other shard is tried. */
+/** Runs `compute` and makes any error final, so that no other shard is tried. */
 export function orReject<T>(compute: () => T): T {
   try {
     return compute();

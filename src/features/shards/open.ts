@@ -1,6 +1,6 @@
 /**
- * Opens one shard: the room `fleet` on a host of its own, with the program's handlers as its activities. Shards of one home find
- * each other, in one process or in many.
+ * Opens one shard: its actor on a host of its own, with the program's handlers as activities. Shards that use the same state
+ * directory find each other, whether they run in one process or in many.
  */
 import { setMaxListeners } from 'node:events';
 import { resolve } from 'node:path';
@@ -99,7 +99,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
           try {
             await onActive?.({ shard, signal, roleFence });
           } catch (error) {
-            if (!signal.aborted) throw error; // what awaits with the signal rejects when it aborts
+            if (!signal.aborted) throw error; // an abort makes awaited calls reject, which is not an error
           }
         }),
     });
@@ -126,7 +126,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   return shard;
 }
 
-/** What `skein shards` asks over the host's command socket. */
+/** Returns the handlers for the requests that `skein shards` sends over the host's command socket. */
 function commandsOf(opened: Promise<WorkContext>, callbacks: Callbacks): HostCommands {
   return {
     async 'shard-status'() {

@@ -1,4 +1,4 @@
-/** Validates the options of a shard and of its methods, and copies what the shard keeps. */
+/** Validates the options of `openShard` and of a shard's methods, and copies them into the settings that the shard keeps. */
 import { fleet } from '../../core/contracts/index.ts';
 import {
   checkOptions,
@@ -79,11 +79,11 @@ export interface ShardSettings {
   readonly hostName: string;
   readonly room: FleetRoomOptions;
   readonly handlers: ReadonlyMap<string, WorkHandler>;
-  /** Besides `global`. The first is the one that automatic halts use. */
+  /** The halt scopes that cover the shard besides `global`. Automatic halts use the first. */
   readonly haltScopes: readonly string[];
 }
 
-/** Throws `InvalidOptionError`. */
+/** Validates the options and derives the shard's settings. Throws `InvalidOptionError`. */
 export function settingsOf(options: ShardOptions): ShardSettings {
   checkOptions<ShardOptions>('openShard', options, SHARD);
   const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
@@ -93,7 +93,7 @@ export function settingsOf(options: ShardOptions): ShardSettings {
       `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
     );
   const handlers = handlersOf(options);
-  // Helpers of one name follow each other on several machines, each with keys of its own.
+  // Helper names are reused, possibly on different machines with different keys, so the host name includes the origin.
   const hostName = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
   const grants = Object.entries(options.peers ?? {}).map(([peer, grant]) => [hostAddress(realm, peer), defined(grant)] as const);
   const room: FleetRoomOptions = {
@@ -130,7 +130,10 @@ function handlersOf({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap
   );
 }
 
-/** A requirement that matches no handler is refused: its typo would leave the capability unguarded. */
+/**
+ * Returns the access requirements by capability. One that matches no handler is rejected, because a typo would leave the
+ * capability unguarded.
+ */
 function requirementsOf(
   { name, offers = [], requires = {} }: ShardOptions,
   handlers: ShardSettings['handlers'],

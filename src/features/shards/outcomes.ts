@@ -1,4 +1,7 @@
-/** The durable outcomes of a shard's own requests, for the callers that wait for them. */
+/**
+ * Mirrors the committed outcomes of the requests that a shard (a long-lived worker process) has made, and resolves the `need`
+ * calls that wait for them.
+ */
 import { fleet } from '../../core/contracts/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import type { NeedFailureCode } from './types.ts';
@@ -7,7 +10,10 @@ export type RequestEnd =
   | Extract<fleet.NeedEnd, { status: 'done' }>
   | { readonly status: 'failed'; readonly detail: string; readonly code?: NeedFailureCode };
 
-/** A host knows a key for longer than its room keeps the request. */
+/**
+ * The outcome for a request that is no longer stored. The host remembers an idempotency key for longer than the actor keeps its
+ * request.
+ */
 const FORGOTTEN: RequestEnd = {
   status: 'failed',
   code: 'expired',
@@ -16,7 +22,7 @@ const FORGOTTEN: RequestEnd = {
 };
 
 export class Outcomes {
-  /** Of each request that is kept; null: it is open. */
+  /** The outcome of each stored request, or null while it is open. */
   readonly #ends = new Map<string, RequestEnd | null>();
   readonly #waiting = new Map<string, Set<(end: RequestEnd) => void>>();
 
@@ -29,7 +35,7 @@ export class Outcomes {
     }
   }
 
-  /** Whether the request ended in a way that leaves its key free for another. */
+  /** Whether the request ended in a way that allows its idempotency key to be used again. */
   isReleased(id: string): boolean {
     const end = this.#ends.get(id);
     return end?.status === 'failed' && (end.code === 'halted' || end.code === 'cancelled');
@@ -39,7 +45,7 @@ export class Outcomes {
     return this.#waiting.has(id);
   }
 
-  /** Null: the signal aborted first. */
+  /** Resolves with the request's outcome, or with null if the signal aborts first. */
   endOf(id: string, signal: AbortSignal | undefined): Promise<RequestEnd | null> {
     const known = this.#ends.get(id);
     if (known !== null) return Promise.resolve(known ?? FORGOTTEN);

@@ -1,10 +1,16 @@
 /**
- * One shard of a fleet: who it is, what it can do, and how long it is there. It hands every input to the part that it is for: `needs`
- * (what it wants done), `duties` (what it does), `roster` (who else is there). There is no head: each shard runs the same room.
+ * The actor of one shard: a long-lived process that offers capabilities to a group of peers (its "fleet") and requests work from
+ * them. There is no central node; every shard runs this same actor. It owns the shard's lifecycle and heartbeats, and routes
+ * other input to its parts:
+ *   `Needs`      this shard's own requests
+ *   `Duties`     the requests that it performs
+ *   `Roster`     the known peers
+ *   `Entities`   the replicated shared state
+ *   `MetaLoop`   autoscaling, while this shard is the leader
  *
- *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all handed back──▶ ended
+ *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all work handed back──▶ ended
  *
- * After every load it stays silent until its program has stated the mode: active, halted or standby.
+ * After every load it sends nothing until its program has set the mode: active, halted or standby.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -21,28 +27,28 @@ import { checksumOf } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
 
-const TOLD_MAX = 32; // in a lease; what is beyond them ends as a dead letter
-const OVERLOADED_ABOVE = 1000; // work waits
-const SPARE_BELOW = 500; // it has places, also when others think so at the same time
+const TOLD_MAX = 32; // revocable deltas per peer; older undelivered ones become dead letters
+const OVERLOADED_ABOVE = 1000; // load in thousandths; above it, requests queue
+const SPARE_BELOW = 500; // low enough to take work from several shards at once
 const START_MS = 60_000;
 
-/** Nobody but the shard's own program, or a person, says these. */
+/** Message types that are accepted only from the shard's own program or an operator, never from a peer. */
 const OWN_PROGRAM: ReadonlySet<string> = new Set(
   [fleet.AskIntent, fleet.ShareIntent, fleet.RetireIntent, fleet.LeadIntent, fleet.ModeIntent].map(({ type }) => type),
 );
 
 export interface FleetRoomOptions {
-  /** `host:<realm>/<host>` */
+  /** This shard's address: `host:<realm>/<host>`. */
   readonly me: string;
   readonly name: string;
   readonly kind: fleet.ShardKind;
   readonly scope: fleet.Scope;
   readonly capabilities: readonly string[];
-  /** Where everybody hears. */
+  /** The broadcast address of all shards in the fleet. */
   readonly group: string;
   readonly atOnce?: number;
   readonly timing?: Partial<FleetTiming>;
-  /** The shard that it was started to help. */
+  /** If this is an autoscaling helper, the address of the shard that it helps. */
   readonly origin?: string;
   readonly growth?: Partial<GrowthRules>;
   readonly role?: string;
@@ -91,17 +97,20 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   readonly #duties: Duties;
   readonly #entities: Entities;
   readonly #metaLoop: MetaLoop;
-  /** By shard: since when its words are not those that are known here. */
+  /** By shard: since when the checksum in its heartbeat has differed from the local copy of its shared-state updates. */
   readonly #behind = new Map<string, Millis>();
-  /** By shard: the last words. When it is gone nobody waits until it takes them, for who comes back is told all anew. */
+  /**
+   * By shard: the idempotency keys of the last deltas sent to it. They are revoked if it is lost, because a shard that returns
+   * gets the state again.
+   */
   readonly #told = new Map<string, readonly string[]>();
-  /** Of those who lead: the last one counts. */
+  /** The fencing token of the autoscaling leader, so that orders from a former leader are rejected. */
   readonly #leaders = new Fence();
-  /** Names of shards that this one is starting. */
+  /** The names of the helper shards that this one is starting. */
   readonly #starting = new Set<string>();
   readonly #pace: HeartbeatPace;
   #mode: fleet.Mode | null = null;
-  /** The timer `beat` is set for the next stretched heartbeat, not for `beatMs`. */
+  /** True while the `beat` timer is set for the next idle heartbeat, which is later than `beatMs`. */
   #isAsleep = false;
   #since: Millis = 0;
   #retiresAt: Millis | null = null;
@@ -140,7 +149,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
       all.filter(({ table }) => table === fleet.NEED_TABLE),
       { now, out },
     );
-    for (const { table, key } of all) if (table === fleet.ENDED_TABLE) out.put(table, key, null); // it is opened again
+    for (const { table, key } of all) if (table === fleet.ENDED_TABLE) out.put(table, key, null); // a retired shard was reopened
     out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
@@ -148,7 +157,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#message(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);
-    // Anything but an idle peer's heartbeat may have changed what the next beat has to do.
+    // Any input other than an idle peer's heartbeat may create work for the next beat, so return to the normal interval.
     const isHeartbeat = input.kind === 'message' && input.envelope.type === fleet.ShardState.type;
     const isBeat = input.kind === 'timer' && input.key === 'beat';
     if (!this.#isAsleep || isBeat || (isHeartbeat && !this.#isWatchful)) return;
@@ -175,7 +184,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     return this.#mode === 'active' ? null : this.#mode;
   }
 
-  /** Whether something needs a look every `beatMs`. */
+  /** Whether anything must be checked every `beatMs`. */
   get #isWatchful(): boolean {
     if (this.#behind.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
     return this.#roster.some(({ quiet_ms = 0 }) => quiet_ms === 0);
@@ -188,7 +197,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     return this.#duties.loadPermille > OVERLOADED_ABOVE ? 'overloaded' : 'active';
   }
 
-  /** Without the roles that a helper of this shard has taken over and can bear. */
+  /** Returns the capabilities to offer, without those that have been split off to an active helper. */
   #capabilities(): readonly string[] {
     const { me, capabilities } = this.#options;
     const helpers = this.#roster
@@ -276,7 +285,10 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     if (before === undefined || availabilityOf(before) !== availabilityOf(view)) this.#needs.wake(turn);
   }
 
-  /** Asks for the words of a shard again when some were missing for a lease: it was not there, or they were lost for good. */
+  /**
+   * Compares the checksum in a peer's heartbeat (`words`) with the local copy of its updates. Asks the peer to resend them if
+   * none is known here, or if the mismatch lasts for a lease period.
+   */
   #compare(from: string, { words, status }: fleet.ShardView, turn: Turn): void {
     if (words === this.#entities.digest(from) || status === 'ended') return void this.#behind.delete(from);
     const since = this.#behind.get(from);
@@ -356,7 +368,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   #isHeartbeatDue(now: Millis): boolean {
     const { me, origin } = this.#options;
     const isBusy = this.#duties.size > 0 || this.#retiresAt !== null;
-    // The leader times a helper's idleness, and a shard of the first release takes any silence for death.
+    // Keep the full heartbeat rate for a helper, whose idle time the leader measures, and when a peer runs the first release,
+    // which treats any silence as a failure.
     const isWatched = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
     const state = `${this.#mode} ${isBusy} ${this.#entities.digest(me)} ${this.#capabilities().join()}`;
     return this.#pace.take(state, isBusy || isWatched ? 0 : this.#roster.size, now);
@@ -366,7 +379,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const { me, group } = this.#options;
     const { now, out } = turn;
     if (this.#mode === null) return;
-    this.#duties.startNext(turn); // what waited when the host died
+    this.#duties.startNext(turn); // includes requests that were queued before a crash
     const hasPlace = (capability: string): boolean =>
       this.#roster.all().some(({ address, view }) => address !== me && canDo(view, capability) && view.load <= SPARE_BELOW);
     this.#duties.relieve(hasPlace, turn);
@@ -388,7 +401,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
       this.#told.delete(address);
       this.#behind.delete(address);
     }
-    // It needs fresh heartbeats from shards whose updates it lacks, and from possible heirs.
+    // Require fresh heartbeats from shards whose updates are missing here, and from those that could take over this shard's
+    // requests.
     const seeksHeir = this.#retiresAt !== null && this.#needs.size > 0;
     for (const address of seeksHeir ? this.#roster.all().map((peer) => peer.address) : this.#behind.keys())
       this.#roster.expect(address, now);
@@ -407,7 +421,9 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     this.#endWhenDone(turn);
   }
 
-  /** Ends when it holds nothing and needs nothing, or when others go on with it. */
+  /**
+   * Ends a retiring shard once it has no work and no open requests. When the drain time is over, it hands them to other shards.
+   */
   #endWhenDone(turn: Turn): void {
     if (this.#retiresAt === null || this.#ended) return;
     if (turn.now >= this.#retiresAt) this.#duties.giveUp(turn);
@@ -418,7 +434,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
         .all()
         .filter(({ address, view }) => address !== this.#options.me && view.status === 'active' && view.paused !== 'halted')
         .toSorted((a, b) => b.heardAt - a.heardAt);
-      // A halted shard keeps its requests: an heir would commission them.
+      // A halted shard keeps its requests, because a successor would carry them out despite the halt.
       if (heir !== undefined && this.#mode !== 'halted') this.#needs.handOver(heir.address, senderOf(this.#options.me), turn);
     }
     this.#ended = true;
@@ -429,12 +445,12 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
 
 type HeartbeatFlags = Pick<fleet.ShardView, 'missed' | 'ping'>;
 
-/** Changes when a request that waits for this shard, or for any other, should be looked at again. */
+/** Returns a key that changes whenever requests that wait for an available shard should be re-evaluated. */
 function availabilityOf({ paused, status, capabilities }: fleet.ShardView): string {
   return `${paused} ${status === 'retiring' || status === 'ended'} ${capabilities.join()}`;
 }
 
-/** `0.25` for 250; more than everything is everything. */
+/** Formats thousandths as a decimal string, capped at 1: 250 becomes `0.250`. */
 function ratioOf(permille: number): string {
   return permille >= 1000 ? '1' : `0.${String(permille).padStart(3, '0')}`;
 }

@@ -1,4 +1,7 @@
-/** The health graph: shared entities that report a status and name their dependencies, rolled up along those dependencies. */
+/**
+ * The health graph of a group of shards. Each component is a shared entity that reports a status and names its dependencies. This
+ * file rolls the statuses up along those dependencies.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 
 /** The entity type of a node. Its fields are `status` and `depends_on`. */
@@ -16,7 +19,7 @@ export interface HealthNode {
   readonly id: string;
   /** The worst reported status of this component and of everything that it depends on, directly or not. */
   readonly status: HealthStatus;
-  /** Its own status. Of concurrent reports the worst counts. */
+  /** Its own status. If concurrent reports conflict, the worst counts. */
   readonly reported: HealthStatus;
   /** The ids of its direct dependencies. */
   readonly dependsOn: readonly string[];
@@ -31,7 +34,7 @@ export interface HealthReport {
   readonly dependencies: readonly Json[];
 }
 
-/** Sorted by id. A dependency without a report becomes an `unknown` node, and cycles are allowed. */
+/** Returns the graph's nodes, sorted by id. A dependency without a report becomes an `unknown` node, and cycles are allowed. */
 export function rollUpHealth(reports: readonly HealthReport[]): readonly HealthNode[] {
   const nodes = new Map<string, { readonly rank: number; readonly dependsOn: readonly string[] }>();
   for (const { id, statuses, dependencies } of reports) {

@@ -1,12 +1,13 @@
 /**
- * When a shard broadcasts its heartbeat. A busy shard does so every `beatMs`. Every shard hears every heartbeat, so an idle one
- * stretches its interval with the square of the fleet's size, which keeps the fleet's idle traffic constant (compare RFC 3550, 6.2).
+ * Decides when a shard (a long-lived worker process) broadcasts its heartbeat. A busy shard does so every `beatMs`. Every shard
+ * receives every heartbeat, so an idle one stretches its interval with the square of the fleet's size, which keeps the fleet's
+ * idle traffic constant (compare RFC 3550, 6.2).
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 
-const FULL_RATE_SHARDS = 3; // up to this size nobody slows down
+const FULL_RATE_SHARDS = 3; // up to this fleet size, the interval is not stretched
 const INTERVAL_MS_MAX = 60_000;
-const REPEATS = 3; // a change is announced this often, because a heartbeat can be lost
+const REPEATS = 3; // a change is announced this many times, because a heartbeat can be lost
 
 export class HeartbeatPace {
   readonly #beatMs: Millis;
@@ -28,7 +29,10 @@ export class HeartbeatPace {
     return this.#sentAt + this.#beatMs + (this.#repeats > 0 ? 0 : this.#quietMs);
   }
 
-  /** Whether to broadcast now. `state` sums up what peers must learn at once; `idleAmong` is the fleet's size, or 0 if not idle. */
+  /**
+   * Returns whether to broadcast now, and records the broadcast if so. A change in `state` is announced at once. `idleAmong` is
+   * the fleet's size if this shard is idle, otherwise 0.
+   */
   take(state: string, idleAmong: number, now: Millis): boolean {
     const stretched = Math.floor((this.#beatMs * idleAmong * idleAmong) / (FULL_RATE_SHARDS * FULL_RATE_SHARDS));
     const quietMs = Math.max(0, Math.min(INTERVAL_MS_MAX, stretched) - this.#beatMs);

@@ -1,4 +1,7 @@
-/** The room `fleet`: one shard of a fleet, as a state machine. */
+/**
+ * The exports of the deterministic core of shards: long-lived processes that offer capabilities to each other, negotiate work and
+ * share state. `FleetRoom` is the actor that each shard runs, and a "fleet" here is one group of shards.
+ */
 export { type AccessRequirement, type AccessRules, type PeerGrant, TRUST_MAX, TRUST_MIN } from './access.ts';
 export { ENTITY_CHARS_MAX } from './entities.ts';
 export { type FleetRoomOptions, FleetRoom, type FleetView } from './fleet-room.ts';

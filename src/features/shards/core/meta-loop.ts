@@ -1,13 +1,14 @@
 /**
- * The meta-loop: how many shards there are. It runs where the lease of the fleet is held, and knows only what every shard hears, so any
- * other one goes on with it at any moment. It starts nothing itself: it says to a shard that it should, under the token of its lease.
+ * Autoscaling for a fleet of shards (long-lived worker processes). It is active on the shard that holds the leader lease. It uses
+ * only broadcasts that every shard receives, so any other shard can take over at any time. It starts nothing itself, but sends
+ * orders that carry the lease's fencing token:
  *
- *   a shard is overloaded, for two seconds     ──▶ it starts one like itself, or one for its busiest role alone
- *   something is critical and everybody who can is busy  ──▶ one of them starts a SWAT shard for it
- *   a replica or SWAT shard has nothing to do, for long  ──▶ it ends
+ *   a shard is overloaded for two seconds                  ──▶ it starts a replica for its busiest capability
+ *   a request is critical and all capable shards are busy  ──▶ one of them starts an emergency ("swat") helper
+ *   a helper has been idle for long                        ──▶ it retires
  *
- * What keeps it from flapping: it acts on what lasts, begins at a full shard and ends at an idle one, waits after each act for its effect,
- * and never has more than so many helpers. Soft: a new leader watches before it acts.
+ * To avoid flapping, it acts only on lasting conditions, scales up at overload but down only at idleness, cools down after each
+ * action, and limits the number of helpers. Nothing is stored, so a new leader observes before it acts.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -16,13 +17,13 @@ import { canDo, type Peer, type Roster } from './roster.ts';
 import type { Turn } from './turn.ts';
 
 export interface GrowthRules {
-  /** Work waits at a shard for so long before it gets help. */
+  /** How long a shard must be overloaded before it gets a helper. */
   readonly fullMs: Millis;
-  /** A helper has nothing to do for so long before it ends. */
+  /** How long a helper must be idle before it retires. */
   readonly idleMs: Millis;
-  /** After help was sent for, until the same shard gets more. */
+  /** The cooldown after a helper was requested, before the same shard can get another. */
   readonly coolMs: Millis;
-  /** Helpers in the whole fleet; 0: it never grows. */
+  /** The most helpers in the whole fleet. 0 turns autoscaling off. */
   readonly helpersMax: number;
 }
 
@@ -34,12 +35,12 @@ export class MetaLoop {
   readonly #rules: GrowthRules;
   #token = 0;
   #leads = false;
-  /** By shard: since when it is full, or idle. */
+  /** By shard: since when it has been overloaded (`#full`) or idle (`#idle`). */
   readonly #full = new Map<string, Millis>();
   readonly #idle = new Map<string, Millis>();
-  /** Names of helpers that were sent for, and when: most of them are not there yet. */
+  /** The helpers requested during the cooldown, by name. They may not have started yet. */
   readonly #sentFor = new Map<string, { readonly at: Millis; readonly origin: string }>();
-  /** By capability: when somebody last called it critical. */
+  /** By capability: when the last critical request for it was seen. */
   readonly #critical = new Map<string, Millis>();
 
   constructor(me: string, roster: Roster, rules: GrowthRules) {
@@ -48,7 +49,7 @@ export class MetaLoop {
     this.#rules = rules;
   }
 
-  /** A word on an older lease comes too late. */
+  /** Updates the leadership state. A message about an older lease is ignored. */
   lead({ token, leads }: fleet.Led): void {
     if (token < this.#token || (token === this.#token && leads)) return;
     this.#token = token;
@@ -56,12 +57,12 @@ export class MetaLoop {
     for (const each of [this.#full, this.#idle, this.#sentFor, this.#critical]) each.clear();
   }
 
-  /** A need that somebody called. */
+  /** Observes a broadcast request for offers, and remembers it if it is critical. */
   hear({ need_type, urgency }: fleet.Needed, now: Millis): void {
     if (this.#leads && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
-  /** Whether it has something to decide that no heartbeat would remind it of. */
+  /** Whether a critical request awaits a decision, which no heartbeat would trigger. */
   get isPending(): boolean {
     return this.#critical.size > 0;
   }
@@ -77,7 +78,8 @@ export class MetaLoop {
     for (const [capability, at] of this.#critical) {
       const able = all.filter(({ view }) => canDo(view, capability));
       const isBusy = able.length > 0 && able.every(({ view }) => view.load > 0 && view.kind !== 'swat');
-      if (isBusy && this.#awaitsHelp(leastLoaded(able))) continue; // nobody calls it critical a second time
+      // Keep it until the cooldown ends, because the request is not announced again.
+      if (isBusy && this.#awaitsHelp(leastLoaded(able))) continue;
       if (isBusy)
         this.#start(
           leastLoaded(able),
@@ -97,10 +99,10 @@ export class MetaLoop {
     for (const [address, since] of this.#idle) {
       if (now - since < idleMs) continue;
       const { view } = this.#roster.get(address)!;
-      // Not while those whom it helps are full: the next piece comes to it.
+      // Keep a helper while its origin is overloaded, because it will get the next request.
       if ([...this.#full.keys()].some((full) => full === view.origin)) continue;
       this.#steer(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
-      this.#idle.set(address, now); // once more if it did not hear it
+      this.#idle.set(address, now); // repeats the order after another idle period, in case it is lost
     }
   }
 
@@ -109,12 +111,12 @@ export class MetaLoop {
   }
 
   #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
-    // A helper would work beside the holder of a role, which has to be the only one.
+    // A shard with a role must be the only one that does its work, so it gets no helper.
     if (peer.view.role !== undefined || this.#awaitsHelp(peer)) return;
     const { address, view } = peer;
     const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#sentFor.keys()]);
-    const origin = view.origin ?? address; // a full helper is helped by another one of its origin
-    // There are only so many names, and one shard of each: two leaders in a row cannot start more than one may.
+    const origin = view.origin ?? address; // an overloaded helper gets a sibling with the same origin
+    // The helper names are a fixed set with one shard each, so successive leaders cannot exceed the limit between them.
     const names = Array.from({ length: this.#rules.helpersMax }, (_, n) => `helper-${n + 1}`);
     const name = names.find((each) => !taken.has(each));
     if (name === undefined) return turn.out.measure('skein_fleet_ungrown_total', 1);
@@ -133,12 +135,12 @@ export class MetaLoop {
   }
 }
 
-/** Not by its kind: a program may call a shard of its own a replica. */
+/** A helper is identified by its `origin` and not its kind, because a program may label its own shard a replica. */
 function isHelper({ origin }: fleet.ShardView): boolean {
   return origin !== undefined;
 }
 
-/** Since when something holds, for those of whom it holds now. */
+/** Updates `since` to hold, for each peer that meets the condition now, the time at which it began to. */
 function watch(since: Map<string, Millis>, all: readonly Peer[], holds: (peer: Peer) => boolean, now: Millis): void {
   const present = new Set(all.flatMap((peer) => (holds(peer) ? [peer.address] : [])));
   for (const address of since.keys()) if (!present.has(address)) since.delete(address);
@@ -149,7 +151,7 @@ function leastLoaded(peers: readonly Peer[]): Peer {
   return peers.reduce((best, peer) => (peer.view.load < best.view.load ? peer : best));
 }
 
-/** What it should give away when it has several; null: it has one. */
+/** Returns the capability with the most requests, or null if the shard has only one. */
 function busiestRole({ capabilities, busy }: fleet.ShardView): string | null {
   if (capabilities.length < 2) return null;
   return capabilities.reduce((best, each) => ((busy[each] ?? 0) > (busy[best] ?? 0) ? each : best));

@@ -1,15 +1,16 @@
 /**
- * What this shard needs done, from the first call for offers to its one end. It is the authority for each piece: it gives it to one
- * shard at a time, under a lease whose token is the fence, and takes an outcome only under the last one that it gave.
+ * The requester side of a shard, a long-lived process that asks its peers to perform work. A "need" is one such request. This
+ * class broadcasts a call for offers, assigns the request to one shard at a time under a lease, and accepts an outcome only with
+ * the latest lease's fencing token (`fence`).
  *
- *   NEED ──▶ offers ──▶ the best: REQUEST under fence n ──▶ done ─────────────────────────────────────────────▶ end
- *    ▲                     ▲  refused, failed, silent, handed back: the next best, under n + 1 ──┘  nobody left │
- *    └── backoff ──────────┴──────────────────────────────────────────────────────────────── tries or time over ▶ dead end
+ *   NEED ──▶ offers ──▶ REQUEST to the best shard under fence n ──▶ done
+ *   rejected, failed or silent ──▶ the next best shard, under fence n + 1
+ *   no shard left ──▶ backoff, then a new round of offers ──▶ failed, once the rounds or the time run out
  *
- * While this shard is halted, or every capable shard is paused, a piece is parked: it spends no rounds, and only its deadline runs.
+ * While this shard is halted or every capable shard is paused, a request is parked: it uses up no rounds, but its deadline runs.
  *
- * Durable: each piece with its fence and holder, and how it ended, the last thousand. Soft: offers and the end of the lease, which a
- * restart begins anew: it is never shorter for that.
+ * Each request is stored with its fence and holder, as are the last thousand outcomes. Offers and lease expiry times are not. A
+ * restart renews the lease, so it never shortens it.
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
@@ -19,19 +20,21 @@ import { traceOf } from './duties.ts';
 import { canDo, hasHandler, rankBids, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';
 
-const OPEN_MAX = 1024; // a program that needs more at once waits for some; each may cost a message to every shard
-const ENDED_MAX = 1000; // whoever asked again under the same key gets the same answer
-const TRIED_MAX = 16; // for the words of a dead end
+const OPEN_MAX = 1024; // each open request may cost a message to every shard
+const ENDED_MAX = 1000; // outcomes kept, so that a repeated idempotency key gets the same answer
+const TRIED_MAX = 16; // failed attempts kept for the final error message
 const DETAIL_CHARS_MAX = 500;
-const ROUNDS = { baseMs: 500, capMs: 15_000, triesMax: 8 } as const; // half a minute for a fleet that lost everybody who can
-const FIRST_LEASES = 3; // a request on its way to a shard that is heard is not lost yet
+// Gives a fleet that lost all capable shards about half a minute to recover.
+const ROUNDS = { baseMs: 500, capMs: 15_000, triesMax: 8 } as const;
+const FIRST_LEASES = 3; // the first lease is this many times longer, because the request may still be in transit
+/** The message priority of a call for offers, by urgency. */
 const LAST: Record<fleet.Urgency, 0 | 1 | 2> = { critical: 0, high: 0, medium: 1, low: 2 };
 
 export interface NeedRecord {
   readonly asked: fleet.Asked;
   readonly at: Millis;
   readonly until: Millis;
-  /** Calls for offers that brought nobody who did it. */
+  /** The number of calls for offers that did not lead to a result. */
   readonly rounds: number;
   readonly fence: number;
   readonly holder: string | null;
@@ -42,9 +45,9 @@ export interface NeedRecord {
 interface Open {
   record: NeedRecord;
   lease: LeaseRecord;
-  /** Load in thousandths by address, of this round; null: nobody was asked in it yet. */
+  /** This round's offers, as each shard's load in thousandths by address. Null until the round's call has been sent. */
   offers: Map<string, number> | null;
-  /** Asked in this round already. */
+  /** The shards that were already tried in this round. */
   readonly spent: Set<string>;
   /** Shards that denied access. They are not asked again. */
   readonly denied: Set<string>;
@@ -52,13 +55,13 @@ interface Open {
 
 export interface NeedsOptions {
   readonly me: string;
-  /** Where everybody hears. */
+  /** The broadcast address of all shards in the fleet. */
   readonly group: string;
   readonly timing: FleetTiming;
   readonly roster: Roster;
-  /** What this shard itself would offer, in thousandths of its load; null: nothing. */
+  /** This shard's own offer for a capability: its load in thousandths, or null if it makes none. */
   readonly ownOffer: (capability: string) => number | null;
-  /** Null until the program has said it. */
+  /** The shard's mode, or null until the program has set it. */
   readonly mode: () => fleet.Mode | null;
 }
 
@@ -66,9 +69,9 @@ export class Needs {
   readonly #options: NeedsOptions;
   readonly #open = new Map<string, Open>();
   readonly #parked = new Set<string>();
-  /** Of the ended ones: a shard that still holds one is told again. */
+  /** The ended requests that were cancelled. A shard that still reports holding one gets the cancellation again. */
   readonly #cancelled = new Set<string>();
-  /** The oldest first. */
+  /** The ids of the ended requests, oldest first. */
   #ended: string[] = [];
 
   constructor(options: NeedsOptions) {
@@ -111,17 +114,17 @@ export class Needs {
     return { id };
   }
 
-  /** Takes over what a shard that ends still needed: under a fence above all that it gave. */
+  /** Takes over an open request of a retiring shard. Its fencing tokens continue above the last one that shard issued. */
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
-    this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, in an earlier life
+    this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, before a restart
     const tried = [{ shard: this.#options.roster.nameOf(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
     const asked = { ...task, via: [...new Set([...(task.via ?? []), from])] };
     this.#begin(id, { asked, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null }, turn);
   }
 
-  /** The program no longer wants it. */
+  /** Cancels a request on the program's behalf, and notifies the shard that holds it. */
   cancel(id: string, turn: Turn): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
@@ -131,12 +134,15 @@ export class Needs {
     if (holder !== null) turn.out.send({ ...cancellation(id, fence, holder), revokes: `${id}/${fence}` });
   }
 
-  /** This shard's mode or the set of available shards has changed: parked pieces are looked at again. */
+  /** Re-evaluates the parked requests. Call it when this shard's mode or the set of available shards changes. */
   wake(turn: Turn): void {
     for (const id of this.#parked) turn.out.timer(timerOf(id), turn.now);
   }
 
-  /** One that comes late is taken all the same while nobody has the work: on a slow line all of them are late. */
+  /**
+   * Records an offer. A late offer is still accepted while the request is unassigned, because on a slow network all offers are
+   * late.
+   */
   offer(id: string, from: string, load: number, turn: Turn): void {
     const open = this.#open.get(id);
     if (open === undefined || open.record.holder !== null || open.spent.has(from))
@@ -148,7 +154,7 @@ export class Needs {
     else this.#chooseEarly(id, open, turn);
   }
 
-  /** A heartbeat: what it names is still held. */
+  /** Renews the leases of the requests that a shard's heartbeat lists. */
   renew(from: string, holds: fleet.ShardView['holds'], { now, out }: Turn): void {
     for (const { id, fence } of holds) {
       const open = this.#open.get(id);
@@ -161,7 +167,7 @@ export class Needs {
     }
   }
 
-  /** These are silent for a lease: what they hold goes to others. */
+  /** Reassigns the requests held by shards that have sent no heartbeat for a lease period. */
   lost(gone: ReadonlySet<string>, turn: Turn): void {
     for (const [id, open] of this.#open)
       if (open.record.holder !== null && gone.has(open.record.holder))
@@ -192,7 +198,10 @@ export class Needs {
     else if (open.record.holder !== null) this.#another(request_id, open, `${status}: ${detail}`, turn);
   }
 
-  /** The holder gives it back: it ends, or others have more room. That is nobody's failure, so all are called as at first. */
+  /**
+   * Handles a request that its holder returned because it is retiring or overloaded. That is no failure, so the rounds start
+   * again. Returns false if the request is not open here.
+   */
   returned(id: string, fence: number, from: string, turn: Turn): boolean {
     const open = this.#open.get(id);
     if (open === undefined) return false;
@@ -202,7 +211,7 @@ export class Needs {
     return true;
   }
 
-  /** Gives all that is open to another shard, which asks in its own name from then on. */
+  /** Hands all open requests to another shard, which becomes their requester. */
   handOver(to: string, sender: string, turn: Turn): void {
     // A shard of the first release would drop a task with fields that it does not know.
     const isOld = this.#options.roster.get(to)?.view.quiet_ms === undefined;
@@ -234,7 +243,7 @@ export class Needs {
     this.#call(id, open, turn);
   }
 
-  /** Everybody who can has answered. */
+  /** Chooses without waiting for the timer if every capable shard has made an offer. */
   #chooseEarly(id: string, open: Open, turn: Turn): void {
     const able = this.#options.roster.all().filter(({ view }) => canDo(view, open.record.asked.need_type));
     if (able.length > 0 && able.every(({ address }) => open.offers!.has(address))) this.#choose(id, open, turn);
@@ -265,13 +274,13 @@ export class Needs {
     this.#chooseEarly(id, open, turn);
   }
 
-  /** This shard may commission no work. */
+  /** Whether this shard may not assign work. */
   get #isStopped(): boolean {
     const mode = this.#options.mode();
     return mode === null || mode === 'halted';
   }
 
-  /** The shards that could take the piece, now or after a pause. */
+  /** Returns the shards that could take the request, now or after a pause. */
   #candidates({ record, denied }: Open): readonly fleet.ShardView[] {
     const all = this.#options.roster.all();
     return all.flatMap(({ address, view }) => (hasHandler(view, record.asked.need_type) && !denied.has(address) ? [view] : []));
@@ -312,7 +321,7 @@ export class Needs {
       { failures: rounds, now: turn.now, deadline: record.until, retryAfterMs: null },
       turn.ctx.random,
     );
-    // Not after the first round: a shard that has just opened may not know all its peers yet.
+    // Do not fail as denied after only one round: a shard that has just opened may not know all its peers yet.
     if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0)
       return this.#end(id, open, { status: 'failed', code: 'denied', detail: triesOf(record) }, turn);
     if (!retry.ok) {
@@ -324,7 +333,7 @@ export class Needs {
     turn.out.timer(timerOf(id), retry.at);
   }
 
-  /** By scope, then by load and record, then by a draw that is the same for everybody and another one for each piece. */
+  /** Picks the best offer: by scope, then by load and reputation, then by a deterministic tie-break that differs per request. */
   #best(id: string, { offers, spent, denied, record }: Open, now: Millis): string | null {
     const { roster } = this.#options;
     const { need_type, scope = {} } = record.asked;
@@ -370,7 +379,8 @@ export class Needs {
       subject: id,
       correlation: id as Id,
       idempotencyKey: `${id}/${fence}`,
-      // Nobody took the one before: it must not wait for a dead shard, nor be found by one that comes back.
+      // Revoke the previous assignment if it is still undelivered, so that it neither waits for a dead shard nor reaches one that
+      // returns.
       ...(record.fence === 0 ? {} : { revokes: `${id}/${record.fence}` }),
     });
     this.#put(id, open, { fence, holder: to }, turn);
@@ -383,7 +393,7 @@ export class Needs {
     const tried = [...record.tried, { shard, why: why.slice(0, DETAIL_CHARS_MAX) }].slice(-TRIED_MAX);
     this.#put(id, open, { holder: null, tried }, turn);
     turn.out.measure('skein_fleet_retaken_works_total', 1);
-    // Offers of before a restart are gone.
+    // Offers are not stored, so a new call is needed after a restart.
     if (turn.now < record.until && open.offers === null) this.#call(id, open, turn);
     else this.#choose(id, open, turn);
   }

@@ -1,24 +1,25 @@
 /**
- * Who is in the fleet, as this shard hears it: everybody's last heartbeat, and how well each did what this shard gave him. Soft: after
- * a restart it is there again within a heartbeat. Who is silent for a lease is gone; no clock of another host is ever asked.
+ * One shard's view of its peers (long-lived worker processes): each peer's last heartbeat, and its reputation from the requests
+ * that this shard assigned to it. A peer that is silent for a lease period counts as gone, measured on the local clock only.
+ * Nothing is stored; heartbeats rebuild the view after a restart.
  */
 import type { fleet, memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import { CapabilityMatcher } from '../../../core/structures/index.ts';
 import { Reputation } from '../../memory/trust/index.ts';
 
-export const SHARDS_MAX = 128; // each hears each: beyond it heartbeats alone are 32,000 messages a second
-const QUIET_BEATS = 3; // stretched heartbeats that an idle shard may miss
+export const SHARDS_MAX = 128; // heartbeats are all-to-all, which is 32,000 messages a second at this size
+const QUIET_BEATS = 3; // the number of idle-rate heartbeats that a shard may miss
 const NAMES_MAX = 8 * SHARDS_MAX;
 
 export interface Peer {
-  /** `host:<realm>/<host>` */
+  /** The peer's address: `host:<realm>/<host>`. */
   readonly address: string;
   readonly view: fleet.ShardView;
   readonly heardAt: Millis;
 }
 
-/** Everybody begins at two thirds; what was done is forgotten by a tenth each hour, so that who was repaired is asked again. */
+/** Reputation starts at two thirds. Past results decay by a tenth each hour, so that a repaired shard gets work again. */
 const RULES: Extract<memory.TrustRules, { model: 'reputation' }> = {
   model: 'reputation',
   initial: 666,
@@ -30,9 +31,9 @@ const RULES: Extract<memory.TrustRules, { model: 'reputation' }> = {
 
 export class Roster {
   readonly #peers = new Map<string, Peer>();
-  /** Also of those who are gone, for what is said of them. */
+  /** Names by address. Those of departed shards are kept for error messages. */
   readonly #names = new Map<string, string>();
-  /** Idle shards that owe a sign of life, and since when. Their heartbeats are too rare to tell in time that they died. */
+  /** Idle shards from which a message is expected, and since when. Their heartbeats are too rare to reveal a failure in time. */
   readonly #expected = new Map<string, Millis>();
   readonly #record = new Reputation();
   readonly #me: string;
@@ -43,7 +44,7 @@ export class Roster {
     this.#leaseMs = leaseMs;
   }
 
-  /** False: the fleet is full, and this one is not in it. */
+  /** Records a heartbeat. Returns false if the sender is new and the fleet is full. */
   hear(address: string, view: fleet.ShardView, now: Millis): boolean {
     if (!this.#peers.has(address) && this.#peers.size >= SHARDS_MAX) return false;
     this.confirm(address);
@@ -54,13 +55,13 @@ export class Roster {
     return true;
   }
 
-  /** From now on this shard is gone unless it is heard within a lease. */
+  /** Requires an idle shard to send a message within a lease period from now, or count as gone. */
   expect(address: string, now: Millis): void {
     const isQuiet = address !== this.#me && (this.#peers.get(address)?.view.quiet_ms ?? 0) > 0;
     if (isQuiet && !this.#expected.has(address)) this.#expected.set(address, now);
   }
 
-  /** A message came from this shard. */
+  /** Records that a message came from this shard. */
   confirm(address: string): void {
     this.#expected.delete(address);
   }
@@ -78,7 +79,7 @@ export class Roster {
     return false;
   }
 
-  /** Takes out who was silent for a lease, and names them. */
+  /** Removes and returns the shards that have been silent for too long. */
   expire(now: Millis): readonly Peer[] {
     const gone = [...this.#peers.values()].filter(({ address, view, heardAt }) => {
       const dueAt = Math.min(heardAt + QUIET_BEATS * (view.quiet_ms ?? 0), this.#expected.get(address) ?? Infinity);
@@ -95,7 +96,7 @@ export class Roster {
     return this.#peers.get(address);
   }
 
-  /** By address, so that all who know the same come to the same. */
+  /** Returns the peers sorted by address, so that shards with the same view make the same choices. */
   all(): readonly Peer[] {
     return [...this.#peers.values()].toSorted((a, b) => (a.address < b.address ? -1 : 1));
   }
@@ -104,17 +105,20 @@ export class Roster {
     return this.#names.get(address) ?? address;
   }
 
+  /** Records whether a shard completed an assignment, for its reputation. */
   judge(piece: string, address: string, holds: boolean, now: Millis): void {
     this.#record.set(piece, { rater: this.#me, author: address, claim: piece, scope: '', holds, at: now });
   }
 
-  /** In thousandths, of those who differ from `unknown`. */
+  /** Returns reputation scores in thousandths. A shard that is not listed in `of` has the score `unknown`. */
   scores(now: Millis): { readonly of: ReadonlyMap<string, number>; readonly unknown: number } {
     return { of: this.#record.scores(RULES, now), unknown: RULES.initial };
   }
 }
 
-/** Best first: by the first eight labels of `scope` in their order, then by cost, then by a draw that depends only on the request. */
+/**
+ * Sorts bids best first: by the first eight labels of `scope` in order, then by cost, then by a hash of the request and address.
+ */
 export function rankBids<B extends { readonly address: string; readonly scope: fleet.Scope; readonly cost: number }>(
   request: string,
   bids: readonly B[],
@@ -132,12 +136,12 @@ export function rankBids<B extends { readonly address: string; readonly scope: f
   return matcher.match({ needs: [], prefer, limit: drawn.length }, costs).map((n) => drawn[n]!.bid);
 }
 
-/** Whether it would offer. */
+/** Whether the shard would make an offer for the capability now. */
 export function canDo(view: fleet.ShardView, capability: string): boolean {
   return view.paused === undefined && hasHandler(view, capability);
 }
 
-/** Whether it would offer, now or after its pause. */
+/** Whether the shard would make an offer, now or after its pause. */
 export function hasHandler({ capabilities, status }: fleet.ShardView, capability: string): boolean {
   return capabilities.includes(capability) && status !== 'retiring' && status !== 'ended';
 }

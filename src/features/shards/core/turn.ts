@@ -1,4 +1,7 @@
-/** What the parts of a shard share: the input at hand, and how long things take. */
+/**
+ * Types that the parts of a shard's actor share: the context of the input being handled, and the timing settings. A shard is a
+ * long-lived process that offers work to its peers and requests work from them.
+ */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects } from '../../../core/ports/index.ts';
 
@@ -9,13 +12,19 @@ export interface Turn {
 }
 
 export interface FleetTiming {
-  /** Between two heartbeats. */
+  /** The heartbeat interval. */
   readonly beatMs: Millis;
-  /** A shard that is silent for so long has lost what it held: eight heartbeats, so that a busy machine is not a dead one. */
+  /**
+   * A shard that is silent for this long loses its assigned requests. The default is eight heartbeats, so that a busy machine is
+   * not taken for a dead one.
+   */
   readonly leaseMs: Millis;
-  /** How long a need waits for offers; less when everybody who can has answered. */
+  /** How long a request waits for offers. The wait ends early once every capable shard has answered. */
   readonly offerMs: Millis;
-  /** What runs when a shard retires may end within it, and then what it still needs; the rest goes to others. */
+  /**
+   * How long a retiring shard waits for its running handlers, and then again for its own open requests. What remains is handed to
+   * other shards.
+   */
   readonly drainMs: Millis;
 }
 
