@@ -1,7 +1,7 @@
 /**
- * A mesh in one file: what its host committed (shape, growth, conflict log, quarantine, results), what was measured of each agent, and
- * what each knows. Written whole or not at all, with the hash of its bytes in its first line, which is checked before anything is
- * believed.
+ * Backs up a numbered mesh to one file, and restores it. The file holds the records that the root's host committed (added agents,
+ * conflicts, quarantine, results), each agent's latency measurements, and a snapshot of the agents' state. It is written
+ * atomically, and its first line has a SHA-256 that is verified before the rest is parsed.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
@@ -17,24 +17,24 @@ import type { Outcome } from '../../platform/types.ts';
 import type { Kept } from './broadcasts.ts';
 import { storeDirectory, storePath } from '../../platform/mesh-store-path.ts';
 
-const BYTES_MAX = 1024 * 1024 * 1024; // a million agents with their conflicts take a tenth of it
+const BYTES_MAX = 1024 * 1024 * 1024; // a million agents with their conflicts need a tenth of this
 
-/** What agents know, by number. */
+/** The state of all agents. An agent's "context" is a hash of the broadcasts that it has received. */
 export interface AgentSnapshot {
   readonly agents: number;
-  /** Of whoever heard everything. */
+  /** The context of an agent that has received every broadcast. */
   readonly context: number;
-  /** Base 64 of 32-bit numbers, little endian: the context of each agent, and how much it has done. */
+  /** Base64 of little-endian 32-bit numbers, by agent: its context and, in `done`, its number of commits. */
   readonly contexts: string;
   readonly done: string;
-  /** The last broadcasts, and how many there were before them: who was away when the mesh went down hears them later. */
+  /** The last broadcasts, for replay to agents that missed them. `leftOut` is the number of older ones. */
   readonly said?: readonly Kept[];
   readonly leftOut?: number;
 }
 
 interface Body {
   readonly at: number;
-  /** Agents that the mesh was started with. */
+  /** The number of agents that the mesh was started with, which identifies its saved state. */
   readonly started: number;
   readonly records: readonly StoredWrite[];
   readonly snapshot: AgentSnapshot;
@@ -56,7 +56,7 @@ export function keepSnapshot(home: string, started: number, snapshot: AgentSnaps
   whole(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`);
 }
 
-/** The same without holding the loop, for while the mesh is up. */
+/** The asynchronous form of `keepSnapshot`, which does not block the event loop of a running mesh. */
 export async function keepSnapshotNow(home: string, started: number, snapshot: AgentSnapshot): Promise<void> {
   await writeAtomic(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`, { flush: true, mode: 0o600 });
 }
@@ -81,7 +81,10 @@ export function writeBackup(
   return { file, bytes: head.length + body.length, records: records.length, agents: snapshot.agents, sha256 };
 }
 
-/** Into a home where no mesh runs; what was there under the same size is kept beside it. */
+/**
+ * Restores a backup into a state directory in which no mesh is running. An existing store for the same mesh size is kept with the
+ * suffix `.before`.
+ */
 export async function restoreBackup(file: string, home: string): Promise<Outcome<BackedUp & { readonly started: number }>> {
   const read = readBackup(file);
   if (!read.ok) return read;
@@ -91,7 +94,7 @@ export async function restoreBackup(file: string, home: string): Promise<Outcome
   for (const end of ['', '-wal', '-shm']) if (existsSync(path + end)) renameSync(path + end, `${path}.before${end}`);
   const host = { path, realm: MESH_REALM, host: meshHostName(0) };
   const backedUp = { room: 'mesh', table: 'backup', key: 'last', version: 1, value: String(at) };
-  // What the host itself had under way belongs to the life in which it was.
+  // Skip the records of the `host` actor, because its work in progress belongs to the incarnation that was backed up.
   await commitOnce(host, [...records.filter(({ room }) => room !== 'host'), backedUp], { restored: sha256 });
   keepSnapshot(home, started, snapshot);
   return { ok: true, value: { file, bytes, records: records.length, agents: snapshot.agents, sha256, started } };

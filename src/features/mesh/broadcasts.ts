@@ -1,25 +1,26 @@
 /**
- * What all agents of a mesh were told, in order: the last texts as they were said, of older ones how many. Whoever missed some, or begins
- * anew, is told them in one message. Pure; knows no agent.
+ * The immutable history of the broadcasts to all agents of a mesh: the latest texts in order, and a count of the older ones. An
+ * agent that missed some, or has restarted, gets them replayed in one message. An agent's "context" is a hash chain over the
+ * broadcasts that it has received, and is 0 after a restart.
  */
 import { nextContext, type ToldAgain } from './io/index.ts';
 
-/** A program is called once for each of them when its agent begins anew. */
+/** The most broadcasts kept. A restarted agent's module is called once for each. */
 export const KEPT_MAX = 64;
-/** As JSON, so that all of them fit into one message. */
+/** The limit on their total size as JSON, so that a replay fits into one message. */
 const KEPT_BYTES_MAX = 256 * 1024;
 
 export interface Kept {
-  /** What everybody knew before it. */
+  /** The context before this broadcast. */
   readonly before: number;
   readonly text: string;
 }
 
 export class Broadcasts {
-  /** What everybody who heard everything knows. */
+  /** The context of an agent that has received every broadcast. */
   readonly context: number;
   readonly kept: readonly Kept[];
-  /** So many before those. */
+  /** The number of older broadcasts that are no longer kept. */
   readonly leftOut: number;
 
   constructor(context = 0, kept: readonly Kept[] = [], leftOut = 0) {
@@ -28,6 +29,7 @@ export class Broadcasts {
     this.leftOut = leftOut;
   }
 
+  /** Returns the history with one more broadcast, dropping the oldest beyond the limits. */
   and(text: string): Broadcasts {
     const all = [...this.kept, { before: this.context, text }];
     let [first, bytes] = [all.length - 1, bytesOf(text)];
@@ -35,7 +37,9 @@ export class Broadcasts {
     return new Broadcasts(nextContext(this.context, text), all.slice(first), this.leftOut + first);
   }
 
-  /** For whoever knows only this much; null: everything, or something else. 0 is who begins anew. */
+  /**
+   * Returns the broadcasts to replay to an agent with this context. Returns null if it missed none, or its context is unknown.
+   */
   missedBy(context: number): ToldAgain | null {
     const from = context === 0 ? 0 : this.kept.findIndex(({ before }) => before === context);
     const missed = this.kept.slice(from === -1 ? this.kept.length : from);

@@ -1,4 +1,7 @@
-/** Describes how an operation went under its strategy, phase by phase. */
+/**
+ * Formats the result of a mesh operation phase by phase. A "cascade" is a strategy that delivers an operation to all agents in
+ * one or more phases, such as class by class.
+ */
 import type { mesh } from '../../core/contracts/index.ts';
 import { strategyOf } from './core/index.ts';
 import { count, type Line } from './format.ts';
@@ -10,12 +13,14 @@ export function isCascade(strategy: string | undefined): strategy is Cascade {
   return CASCADES.includes(strategy as Cascade);
 }
 
-/** The phase after which nobody else was told; null: it went to its end, or never began. */
+/** Returns the name of the phase after which the operation stopped, or null if it ran all phases or never started. */
 export function stoppedAfter({ phases }: mesh.Result, strategy: Cascade = 'pipelined'): string | null {
   return phases.length < strategyOf({ strategy }).phases.length ? (phases.at(-1)?.name ?? null) : null;
 }
 
-/** How many did it in all, and each phase; where it stopped, the phases say all. */
+/**
+ * Returns a total followed by the phases, or only the phases if the operation stopped early. `did` completes the total's text.
+ */
 export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade): readonly Line[] {
   const { phases, took_ms: took } = result;
   if (phases.length === 0 || stoppedAfter(result, strategy) !== null) return phaseLines(result);
@@ -24,7 +29,7 @@ export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade
   return [{ text: `${reached} of ${all} ${did}, after ${formatDuration(took)}`, tone: 'strong' }, ...phaseLines(result)];
 }
 
-/** One line for each: who it was for, how many of them committed in time, how many had to, and how long it took. */
+/** Returns one line per phase: its name, the agents that committed in time, the quorum and the duration. */
 export function phaseLines({ phases }: mesh.Result): readonly Line[] {
   const rows = phases.map(({ name, committed, invited, minimum, took_ms: took }) =>
     invited === 0

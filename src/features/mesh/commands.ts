@@ -1,4 +1,4 @@
-/** Routes each command for a running mesh to its group in `commands/`, and keeps a history for the report. */
+/** Routes each command for a running mesh to its handler in `commands/`, and keeps a command history for the mesh's report. */
 import type { Said } from './report.ts';
 import { incidentLines, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
@@ -61,7 +61,7 @@ export class Desk {
       });
       if (this.#history.length > HISTORY_MAX) this.#history.shift();
     }
-    // External programs and people do real work, whatever the agents that stand for them.
+    // Jobs are done by external programs and people, so their results are real even if the mesh's agents are synthetic.
     const isOfJobs = answer.jobs !== undefined || OF_JOBS.has(request.verb);
     return { synthetic: this.#mesh.synthetic && !isOfJobs, ...answer };
   }
@@ -144,7 +144,7 @@ export class Desk {
     if (this.#model === undefined || request.calls !== undefined) return this.#sentences.say(request);
     const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
     if (translated.ok) return this.#sentences.say({ ...request, ...translated.value });
-    await this.#sentences.say({ calls: [] }); // drops the pending plan, as any refused sentence does
+    await this.#sentences.say({ calls: [] }); // drops the plan that awaits confirmation, as any rejected sentence does
     return refused(translated.problem.what, translated.problem.next);
   }
 }

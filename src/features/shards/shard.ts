@@ -1,4 +1,7 @@
-/** The handle of an open shard: requests, shared entities, status, and stopping. */
+/**
+ * Implements `Shard`, the handle that `openShard` returns for a long-lived worker process: requests, shared entities, status and
+ * shutdown. It validates arguments and passes them to the shard's actor.
+ */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet, host as own } from '../../core/contracts/index.ts';
@@ -40,8 +43,8 @@ import { jsonOf, type Values } from './values.ts';
 
 const WITHIN_MS = 10 * 60_000;
 const SETTLING_MS = 20;
-const DELIVERED_MS = 10_000; // what a shard that ends hands over: two redeliveries
-const KEY_CHARS_MAX = 1024; // of an envelope
+const DELIVERED_MS = 10_000; // how long a retired shard waits for its outbox to drain: enough for two redeliveries
+const KEY_CHARS_MAX = 1024; // the limit for an envelope's idempotency key
 const REASON_CHARS_MAX = 200;
 const SHARED_DEPTH_MAX = 48; // leaves room for the message and the record around a value
 
@@ -54,13 +57,16 @@ export interface ShardParts {
   readonly helpers: Helpers;
   readonly callbacks: Callbacks;
   readonly closing: AbortController;
-  /** Resolves when the room has retired. */
+  /** Resolves when the actor has retired. */
   readonly retired: Promise<void>;
   /** Gives up the leader lease. */
   readonly resign: () => Promise<void>;
 }
 
-/** The request, or why there is none; and the message that got this answer first. */
+/**
+ * The actor's reply to a new request: its `id`, or the reason in `refused`. `message` is the id of the first message with this
+ * idempotency key.
+ */
 interface AskAnswer {
   readonly id?: string;
   readonly refused?: string;
@@ -217,7 +223,7 @@ export class OpenShard implements Shard {
     this.#closed.resolve();
   }
 
-  /** Rejects with `ClosedError` as soon as the shard closes. */
+  /** Sends a message to the shard's actor and returns its reply. Rejects with `ClosedError` as soon as the shard closes. */
   #say<T>(contract: Contract<T>, data: T, spoken?: Parameters<OpenHost['say']>[2]): Promise<Json> {
     const { host, closing } = this.#parts;
     return new Promise((resolve, reject) => {
@@ -232,8 +238,9 @@ export class OpenShard implements Shard {
   }
 
   /**
-   * A host repeats its first answer to a key. If that was a refusal, or a request that released its key, the key that follows it
-   * is tried; every caller walks the same chain, so they still meet at one request.
+   * Submits a request. The host replays its first answer for a known idempotency key. If that answer was a rejection, or its
+   * request was halted or cancelled, this retries with a key derived from it. Every caller follows the same chain of keys, so
+   * they still share one request.
    */
   async #ask(asked: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
     const id = randomBytes(16).toString('hex') as Id;
@@ -262,7 +269,8 @@ export class OpenShard implements Shard {
   }
 
   async #owes(): Promise<boolean> {
-    const outbox = await this.#parts.host.ask(own.HOST_ROOM, { kind: 'outbox' }).catch(() => ({ peers: [] })); // it has closed
+    // The host has closed.
+    const outbox = await this.#parts.host.ask(own.HOST_ROOM, { kind: 'outbox' }).catch(() => ({ peers: [] }));
     const { peers } = outbox as { readonly peers: readonly { readonly pending: number }[] };
     return !this.#isClosing && peers.some(({ pending }) => pending > 0);
   }
@@ -272,7 +280,7 @@ function ignoreClosed(error: unknown): void {
   if (!(error instanceof ClosedError)) throw error;
 }
 
-/** A key that no envelope can carry is replaced by its hash. */
+/** Returns the key, or its hash if it is too long or has characters that an envelope cannot carry. */
 function sayable(key: string): string {
   const fits = key.length <= KEY_CHARS_MAX && key.isWellFormed() && !/\p{Cc}/u.test(key);
   return fits ? key : `sha256 ${sha256Hex(JSON.stringify(key))}`;

@@ -1,4 +1,7 @@
-/** A shard's committed copy of the shared entities: lookups, subscriptions and the health graph. Callers get copies. */
+/**
+ * A shard's committed copy of the entities that are replicated among all shards (long-lived worker processes): lookups,
+ * subscriptions and the health graph. Callers get copies.
+ */
 import { fleet } from '../../core/contracts/index.ts';
 import { isPlainObject, type Json, setField } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
@@ -27,7 +30,7 @@ export class SharedState {
   readonly #entities = new Map<string, Entity>();
   readonly #versions = new Map<string, Versions>();
   readonly #subscriptions = new Set<Subscription>();
-  /** By entity: who waits for updates of it. */
+  /** By entity: the checks of the callers that wait for updates to it. */
   readonly #awaiting = new Map<string, Set<() => void>>();
 
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
@@ -58,7 +61,7 @@ export class SharedState {
     return structuredClone(this.#entities.get(id) ?? null);
   }
 
-  /** Without deleted ones, sorted by id. */
+  /** Returns the matching entities that are not deleted, sorted by id. */
   entities(filter: EntityFilter): Entity[] {
     const found = [...this.#entities.values()].filter((entity) => exists(entity) && matches(entity, filter));
     return structuredClone(found.toSorted((a, b) => (a.id < b.id ? -1 : 1)));
@@ -73,12 +76,12 @@ export class SharedState {
     return rollUpHealth(reports);
   }
 
-  /** How many updates of each shard to an entity are known here. */
+  /** Returns the entity's version vector: the latest version received from each shard. */
   versionsOf(id: string): Versions {
     return this.#versions.get(id) ?? {};
   }
 
-  /** Resolves when these updates have arrived. */
+  /** Resolves when the entity's version vector covers `versions`. */
   reaches(id: string, versions: Versions): Promise<void> {
     return new Promise((resolve) => {
       const waiting = this.#awaiting.get(id) ?? new Set();
@@ -110,6 +113,7 @@ function valuesOf({ values, conflicts }: Entity, field: string): readonly Json[]
   return conflicts[field]?.map(({ value }) => value) ?? [values[field] ?? null];
 }
 
+/** Converts a stored record. A field's `said` lists its current values, of which there are several after concurrent writes. */
 function entityOf(id: string, { type, fields }: fleet.EntityRecord): Entity {
   const values: Record<string, Json> = {};
   const conflicts: Record<string, Entity['conflicts'][string]> = {};

@@ -1,4 +1,4 @@
-/** The public options and results of shards. */
+/** The public options and results of shards: long-lived processes that offer capabilities to each other and negotiate work. */
 import type { fleet } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import type { HostOptions } from '../../platform/open-host.ts';
@@ -70,7 +70,7 @@ export interface ShardOptions {
   readonly name: string;
   /** The name of the group of shards; several can share a state directory. Default: `fleet`. */
   readonly fleet?: string;
-  /** A label shown by `status`; it affects behaviour only in a fleet. Default: `domain`. */
+  /** A label shown by `status`; it affects behaviour only inside `fleet()`. Default: `domain`. */
   readonly kind?: fleet.ShardKind;
   /** Labels of your own, such as `{ region: 'eu' }`. Requests can prefer them. */
   readonly scope?: fleet.Scope;
@@ -236,6 +236,6 @@ export interface Shard {
   retire(reason?: string): Promise<void>;
   /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
   close(): Promise<void>;
-  /** @internal Resolves when no file of its store holds what was deleted. */
+  /** @internal Resolves once deleted data is gone from the files of its store. */
   scrub?(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * Inputs and results as the text that messages carry: their JSON, or for a large value the name of a file in the state directory.
- * The name holds the file's SHA-256, and the time after which any shard may delete it.
+ * Encodes the inputs and results of shard requests as text for messages. A value is sent as its JSON or, if it is large, as the
+ * name of a file in the state directory. That name contains the file's SHA-256 and the time after which any shard may delete it.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -17,11 +17,11 @@ import {
 import { syncPath } from '../../runtime/embedded/atomic-file.ts';
 
 const FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/; // no JSON text starts like this
-const KEPT_MS = 25 * 60 * 60_000; // beyond the deadline: longer than an idempotency key lives
+const KEPT_MS = 25 * 60 * 60_000; // how long a file outlives the request's deadline: longer than an idempotency key
 const SWEEP_MS = 60_000;
 
 /**
- * The JSON of a value. `toJSON` methods apply, but a value that `JSON.stringify` would silently lose is refused.
+ * Returns the JSON of a value. `toJSON` methods apply, but a value that `JSON.stringify` would silently lose is rejected.
  *
  * @throws InvalidDataError
  */
@@ -35,7 +35,7 @@ export function jsonOf(value: unknown, what: string): string {
     if (text === undefined) throw new TypeError('JSON cannot hold it');
     return text;
   } catch (cause) {
-    copyJson(value, what); // throws with the path
+    copyJson(value, what); // throws a more precise error, with the path of the bad value
     throw new InvalidDataError(`${what} is not JSON: ${messageOf(cause)}`, { cause });
   }
 }
@@ -51,7 +51,10 @@ export class Values {
     this.#isShared = isShared;
   }
 
-  /** Rejects with `PayloadTooLargeError` or `StorageError`. A file is durable before its name is returned. */
+  /**
+   * Returns the text to send for `json`, after making its file durable if it needs one. Rejects with `PayloadTooLargeError` or
+   * `StorageError`.
+   */
   async store(json: string, what: string, withinMs: number): Promise<string> {
     if (json.length <= fleet.VALUE_CHARS_MAX) return json;
     if (!this.#isShared) throw new PayloadTooLargeError(`${what}, which may travel over NATS,`, fleet.VALUE_CHARS_MAX);
@@ -70,7 +73,7 @@ export class Values {
     return `file:${name}`;
   }
 
-  /** Rejects with `StorageError`. */
+  /** Decodes text from `store`. Rejects with `StorageError`. */
   async load(text: string): Promise<unknown> {
     const [, name, digest] = FILE.exec(text) ?? [];
     if (name === undefined) return JSON.parse(text);

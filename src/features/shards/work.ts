@@ -1,4 +1,8 @@
-/** The activity that runs a program's handler for one request: under the shard's role, and under the claim on its entity. */
+/**
+ * The activity that runs a program's handler for one request to a shard (a long-lived worker process). If the shard has a role,
+ * the handler runs only while it holds that role's lease. If the request names an entity, the handler also holds an exclusive
+ * lease (a "claim") on that entity.
+ */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
@@ -12,7 +16,11 @@ import { covers, type SharedState, type Versions } from './shared-state.ts';
 import type { Shard, WorkHandler } from './types.ts';
 import { jsonOf, type Values } from './values.ts';
 
-const HEARD_MS = 3000; // for an update whose author has died since: it comes when the author is back, and may conflict
+/**
+ * The longest wait for earlier handlers' updates to an entity. If their shard has died, they arrive only when it is back, and may
+ * then conflict.
+ */
+const HEARD_MS = 3000;
 
 export interface WorkContext {
   readonly shard: Shard;
@@ -23,7 +31,7 @@ export interface WorkContext {
   readonly register: Register;
   readonly leaseMs: number;
   readonly closed: AbortSignal;
-  /** By request: aborts its running handler. */
+  /** The abort controller of each running handler, by request id. */
   readonly running: Map<string, AbortController>;
 }
 
@@ -36,7 +44,10 @@ export function abortCancelled(writes: readonly RecordWrite[], running: WorkCont
   }
 }
 
-/** Resolves with the text of the result. An `ActivityError` that is not retryable ends the request; any other tries the next shard. */
+/**
+ * Runs the handler and resolves with its encoded result. If it rejects with an `ActivityError` that is not retryable, the request
+ * fails for good; after any other error the requester tries the next shard.
+ */
 export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, context: WorkContext): Promise<string> {
   const cancel = new AbortController();
   const signal = AbortSignal.any([cancel.signal, aborted]);
@@ -56,7 +67,10 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
   }
 }
 
-/** By name: `NonRetryableError` belongs to flows, and a shard's module may have loaded another copy of this package. */
+/**
+ * Whether an error must not be retried. It compares names, because this feature does not import the flows' `NonRetryableError`,
+ * and a handler's module may have loaded another copy of this package.
+ */
 function isFinal(error: unknown): boolean {
   return error instanceof Error && ['GiveUp', 'NonRetryableError', 'MessageFailedError'].includes(error.name);
 }
@@ -94,7 +108,11 @@ async function callHandler(
   return underClaim(claim, (token, stop) => afterOthers(entity, register, state, () => run(token, stop)));
 }
 
-/** Whoever acts on a thing knows what those said of it who acted before: words travel more slowly than claims. */
+/**
+ * Runs `act` once this shard has received the updates that earlier holders of the claim made to the entity. Replication can be
+ * slower than the handover of a claim, so each holder leaves the entity's version vector in the coordination store, under
+ * `said/<entity>`, for the next one to wait for.
+ */
 async function afterOthers<T>(entity: string, register: Register, state: SharedState, act: () => T | Promise<T>): Promise<T> {
   const key = `said/${entity}`;
   const before = await new Promise<Registered | null>((resolve, reject) =>
@@ -106,7 +124,8 @@ async function afterOthers<T>(entity: string, register: Register, state: SharedS
     return await act();
   } finally {
     const now = state.versionsOf(entity);
-    // Who has lost his claim meanwhile is not believed: the revision is another one.
+    // The compare-and-swap fails if this handler has lost its claim and a later holder has written, so stale versions never
+    // replace newer ones.
     if (!covers(said, now))
       await new Promise<void>((resolve) => register.swap(key, before?.revision ?? 0, JSON.stringify(now), () => resolve()));
   }

@@ -1,6 +1,6 @@
 /**
- * Commands that change the mesh: heal, freeze, kill, add, exclude, calibrate, resolve and backup. With `plan`, they only
- * describe their effect.
+ * The commands that change a running mesh: heal, freeze, kill, add, exclude, calibrate, resolve and backup. With `plan`, they are
+ * dry runs that only describe their effect.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { CLASSES } from '../core/index.ts';

@@ -1,4 +1,4 @@
-/** Commands for long-running work: jobs of external programs, questions to people, and on-call hours. */
+/** The mesh commands for long-running work: jobs that run external programs, questions to people, and on-call hours. */
 import { HUMAN, type OnCallPerson, SKILLS } from '../core/index.ts';
 import { jobLines, refused, timeText } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';

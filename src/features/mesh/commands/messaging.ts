@@ -1,4 +1,4 @@
-/** Commands that send something to agents: broadcast, ask and delegate. */
+/** The mesh commands that send something to agents: broadcast, ask and delegate. */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../cascade.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -42,7 +42,7 @@ export class MessagingCommands {
     return { ...answer, says: [...answer.says, { text: never }] };
   }
 
-  /** Returns undefined for all agents, and null for an unknown target. */
+  /** Parses a target. Returns undefined for all agents, and null for an unknown target. */
   #whereOf(target: string | undefined): mesh.Where | undefined | null {
     if (target === undefined || target === 'mesh' || target === 'all') return undefined;
     const [, kind, name] = /^(sector|cluster|agent|class)\/(\w+)$/.exec(target) ?? [];
@@ -50,7 +50,7 @@ export class MessagingCommands {
     return kind === 'class' ? { classes: [name as never] } : { [`${kind}s`]: [Number(name)] };
   }
 
-  /** The reply, plus the phase after which delivery stopped, if it did. */
+  /** Builds the reply, and names the phase after which delivery stopped, if it did. */
   #reply(told: Told, says: readonly Line[], { strategy, target = 'mesh' }: DeskRequest): DeskAnswer {
     const answer = answerOf(told, says);
     const phase = isCascade(strategy) ? stoppedAfter(told.result, strategy) : null;
@@ -120,7 +120,7 @@ export class MessagingCommands {
     const told = await this.#mesh.delegate(text, optionsOf(request, where));
     if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
     const [answer] = told.result.answers;
-    const agent = told.picture?.agents[0] ?? answer?.example; // later operations evict the picture
+    const agent = told.picture?.agents[0] ?? answer?.example; // the timing record (`picture`) may have been evicted
     const says: Line[] = [];
     if (agent !== undefined)
       says.push({
@@ -185,7 +185,7 @@ export class MessagingCommands {
   }
 }
 
-/** A strategy would start thousands of programs, one per agent. */
+/** Rejects a strategy for an external program, because it would start thousands of processes, one per agent. */
 function rejectStrategyForPrograms(capability: string): DeskAnswer {
   const why = `${capability} runs an external program, which cannot be started for every agent: use --sample instead of --strategy`;
   return refused(why, `skein ask "..." --capability ${capability} --sample 3`);

@@ -1,4 +1,4 @@
-/** Questions about the recent past, answered from the ledger and the incident and conflict logs. */
+/** The mesh commands that summarize the recent past, from the ledger and the incident and conflict logs. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { INCIDENTS_MAX } from '../core/index.ts';
 import { behindLines, count, incidentLines, many, SHOWN, timeText } from '../format.ts';

@@ -1,4 +1,4 @@
-/** Helpers that several groups of commands share. */
+/** Builds the replies that several groups of mesh commands share. A reply's `says` are its output lines. */
 import { outcomeLines, refused } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { Told } from '../live/types.ts';

@@ -1,4 +1,4 @@
-/** Which agents are slow, and what busy agents are waiting for. */
+/** Mesh diagnostics: which agents are slow, and what busy agents are waiting for. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { many, SHOWN } from '../format.ts';
 import type { InHand } from '../io/index.ts';
@@ -12,7 +12,7 @@ interface Found {
   readonly answer: DeskAnswer;
 }
 
-/** Timers fire this late on an overloaded event loop. */
+/** An event loop lag above this indicates an overloaded host. */
 const BUSY_MS = 25;
 const EXAMINED_MAX = 10_000;
 const STUCK_SHOWN = 10;
@@ -56,7 +56,7 @@ export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): P
 
 async function causeOf(mesh: LiveMesh, { agent, waitingOn }: InHand, all: readonly InHand[]): Promise<string> {
   const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
-  // A module that called `waitingOn` has named the cause itself.
+  // The default descriptions start with "its". Any other comes from a module that called `waitingOn` to name the cause.
   if (!waitingOn.startsWith('its '))
     return `${waitingOn} (${alike > 0 ? `${many(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
   const row = await mesh.agent(agent);

@@ -1,4 +1,7 @@
-/** Read-only commands: status of the mesh and its parts, top, KPIs, conflicts and the daily check. */
+/**
+ * The read-only commands of a running mesh: the status of the mesh and its parts, top, KPIs, conflicts and the daily check. An
+ * agent's "impedance" is the time that it needs to be ready for an operation.
+ */
 import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
 import { contextText } from '../io/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -29,9 +32,9 @@ import type { Line, DeskRequest, DeskAnswer, MeshTop, MeshLive } from './types.t
 import { countLost } from './replies.ts';
 
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
-/** The text of measurement rounds. */
+/** The text of the operations that only measure latency. */
 const MEASURED = 'measure';
-/** Time after T for the last commits to arrive. */
+/** The time after an operation's target time that its last commit reports need to arrive. */
 const SETTLED_MS = 300;
 const SLOW_TIMES = 2;
 const SLOW_MS = 200; // smaller increases are normal on a busy machine

@@ -1,4 +1,4 @@
-/** Requests and replies of the mesh commands. */
+/** The requests and replies of the commands that operate a running mesh (`skein mesh`, `skein broadcast` and others). */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Incident, Job, MeshStatus } from '../core/index.ts';
 import type { InHand } from '../io/index.ts';
@@ -40,9 +40,12 @@ export interface DeskRequest {
   readonly existing?: boolean;
   /** Describe the effect without applying it. */
   readonly plan?: boolean;
-  /** For a sentence: allow stopping work, but not resuming it. */
+  /** For a natural-language sentence: allow stopping work, but not resuming it. */
   readonly tightens?: boolean;
-  /** For a sentence: the tool calls that a model made of it, and its reply if it made none. They replace the grammar. */
+  /**
+   * For a sentence: the tool calls into which a model translated it, and its reply if it made none. They replace the built-in
+   * grammar.
+   */
   readonly calls?: readonly unknown[];
   readonly reason?: string;
   /** Time limit in minutes. */
@@ -58,6 +61,7 @@ export interface DeskRequest {
   readonly consents?: readonly string[];
 }
 
+/** The reply to a command. `says` holds the output lines, and `next` a suggested follow-up command. */
 export interface DeskAnswer {
   readonly ok: boolean;
   readonly says: readonly Line[];
@@ -83,7 +87,7 @@ export interface MeshTop {
   /** Questions that wait for a person. */
   readonly asked: readonly Job[];
   readonly sectors: readonly SectorHealth[];
-  /** The last finished operation. */
+  /** The last finished operation. `told` is the number of invited agents. */
   readonly last: {
     readonly verb: string;
     readonly text: string;
