@@ -1,4 +1,7 @@
-/** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
+/**
+ * The control socket through which commands in any terminal reach the mesh that is running on this machine. Each call is one
+ * request and one reply. `place` is the state directory that identifies the mesh.
+ */
 import { resolve } from 'node:path';
 import { messageOf } from '../../core/kernel/index.ts';
 import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
@@ -10,22 +13,22 @@ import { untilT } from './live/operations.ts';
 import { taskMs } from './live/timing.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
-const ANSWER_MS_MAX = 90_000; // an operation has a minute
-/** Commands that wait for a module, and the most phases that one of their strategies has. */
+const ANSWER_MS_MAX = 90_000; // an operation may take a minute
+/** Commands that wait for the user's module. `PHASES_MAX` is the most phases that one of their strategies has. */
 const CALLING = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
 const PHASES_MAX = 5;
 
-/** By place: the sockets that `offerMesh` serves. */
+/** The sockets that `offerMesh` serves, by state directory. */
 const offered = new Map<string, MeshServer>();
 
-/** Where a mesh is served, from before it is up: nobody can start a second one here meanwhile. */
+/** A mesh's control socket. It opens before the mesh is up, so that no second mesh can start in the same directory meanwhile. */
 export interface MeshServer extends ControlServer {
   up(live: LiveMesh): void;
 }
 
-/** Answers requests until it is closed; until the mesh is `up` it says that it is starting. */
+/** Answers requests until it is closed. Until `up` is called, it replies that the mesh is starting. */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
-  await withdraw(place); // a program that serves its mesh itself takes over
+  await withdraw(place); // an explicit server replaces one from `offerMesh`
   const began = performance.now();
   let desk: Desk | null = null;
   const server = await serveHost(hostFileOf(place), async (request) => {
@@ -45,12 +48,12 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
   return { ...server, up: (live) => void (desk = new Desk(live)) };
 }
 
-/** Serves a program's mesh until it is closed, unless a mesh is served at this place already. */
+/** Serves a program's mesh until it is closed, unless a mesh is already served for this state directory. */
 export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (meshIsLive(place)) return;
   const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(messageOf(error)));
   const server = await serveMesh(place, down).catch((error: unknown) => {
-    if (meshIsLive(place)) return null; // started in the same moment
+    if (meshIsLive(place)) return null; // another mesh started at the same moment
     throw error;
   });
   if (server === null) return;
@@ -65,7 +68,7 @@ async function withdraw(place: string): Promise<void> {
   await server?.close();
 }
 
-/** Whether a mesh lives here; what a killed one left is removed. */
+/** Whether a mesh is running for this state directory. It removes the files that a killed one left behind. */
 export function meshIsLive(place: string): boolean {
   return !clearDeadHost(hostFileOf(place));
 }

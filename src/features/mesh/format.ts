@@ -1,6 +1,6 @@
 /**
- * What a live mesh says, in sentences and figures: its panel, how an operation went, who is at what. Pure; owns the words and no
- * figure.
+ * Formats the output of the commands for a running mesh: the status panel, operation results, jobs, conflicts and incidents. It
+ * only formats figures that are computed elsewhere. T is an operation's target time, at which its agents commit.
  */
 import type { mesh } from '../../core/contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
@@ -17,7 +17,7 @@ export type { Line };
 /** Shown with every figure of a mesh whose agents run no module. */
 export const SYNTHETIC = 'synthetic agents: they run none of your code, so these figures measure only Skein';
 
-/** Named one by one; more of them are a number. */
+/** The most items that are listed individually. The rest are given as a count. */
 export const SHOWN = 5;
 
 const whole: Intl.NumberFormat = new Intl.NumberFormat('en');
@@ -49,14 +49,14 @@ export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
   });
 }
 
-/** Today as `14:30`, else `Mon 09:00`: on the clock of whoever started the mesh. */
+/** Formats a time as `14:30` for today and otherwise as `Mon 09:00`, in the time zone of the mesh's process. */
 export function timeText(at: number): string {
   const isToday = new Date(at).toDateString() === new Date().toDateString();
   const day = isToday ? '' : `${new Date(at).toLocaleDateString('en', { weekday: 'short' })} `;
   return day + new Date(at).toTimeString().slice(0, 5);
 }
 
-/** The status panel, line by line. */
+/** Returns the lines of the status panel. */
 export function panel(status: MeshStatus, now: number): readonly Line[] {
   const {
     agents,
@@ -102,7 +102,7 @@ export function panel(status: MeshStatus, now: number): readonly Line[] {
 }
 
 export function alertLines(alerts: OpenHost['alerts']): readonly Line[] {
-  // Of one rule the first says what it is about.
+  // Show only the first alert of each rule, with a count of the others.
   return [...Map.groupBy(alerts, ({ rule }) => rule)].map(([rule, [first, ...others]]) => {
     const more = others.length === 0 ? '' : `, and ${others.length} similar`;
     return { text: `${'alert'.padEnd(18)}${rule}: ${first!.detail}${more}`, tone: 'alarm' };
@@ -111,7 +111,7 @@ export function alertLines(alerts: OpenHost['alerts']): readonly Line[] {
 
 type Escalated = Pick<MeshStatus, 'escalated'>;
 
-/** Of conflicts that no rule settled in time: how many and what the most urgent is about, then the command that ends it. */
+/** Describes the critical or overdue conflicts: their number and the most urgent one, then the command that resolves it. */
 export function escalatedText({ escalated }: Escalated, now: number): readonly string[] {
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
@@ -130,12 +130,12 @@ export function escalatedLines(status: Escalated, now: number): readonly Line[] 
   }));
 }
 
-/** What differs from its hash is loaded anew; everything else takes somebody's word. */
+/** Returns the command that resolves a conflict. A hash mismatch needs a reload, and all others need an operator's decision. */
 export function settlingCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 'agent' | 'type'>): string {
   return type === 'HASH_MISMATCH' ? `skein heal agent/${agent}` : `skein mesh resolve ${id} "who is right, and why"`;
 }
 
-/** Whoever was asked may look here, and whoever waits sees for whom. */
+/** Lists the questions that wait for a person, with the command that answers each. */
 export function askedLines(asked: readonly Job[]): readonly Line[] {
   return asked.slice(0, SHOWN).map((job) => ({
     text: `${'waiting for'.padEnd(18)}${job.asked.join(' or ')} until ${timeText(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
@@ -184,7 +184,7 @@ export function arrivalLines({ result, picture, timed }: Told): readonly Line[] 
   ];
 }
 
-/** What the `prepare`, `commit` and `abort` of a module did. */
+/** Summarizes the outcomes of a module's `prepare`, `commit` and `abort` calls. */
 export function outcomeLines({ phases }: mesh.Result): readonly Line[] {
   return phases.flatMap(({ name, outcomes }) => {
     if (outcomes === undefined) return [];
@@ -194,7 +194,7 @@ export function outcomeLines({ phases }: mesh.Result): readonly Line[] {
   });
 }
 
-/** Agents who are there and do not know what all are to know. */
+/** Reports the running agents that have missed broadcasts. */
 export function behindLines(behind: number): readonly Line[] {
   if (behind === 0) return [];
   return [
@@ -205,7 +205,7 @@ export function behindLines(behind: number): readonly Line[] {
   ];
 }
 
-/** What whoever began anew hears of the past, and what not. */
+/** Reports how many broadcasts are replayed to restarted agents, and how many are too old for that. */
 export function toldAgainLines({
   said: { kept, leftOut },
   behind,
@@ -256,7 +256,7 @@ export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord)
   return { text: `agent ${agent}: ${type}, priority ${priority}, resolve by ${timeText(resolveBy)}`, tone: 'conflict' };
 }
 
-/** Of the last hour, when there is something to compare. `active`: the share that is there now. */
+/** Describes the trend of the last hour, if there are at least two samples. `active` is the current share of active agents. */
 export function trendLines(samples: readonly Sample[], now: number, active: number): readonly Line[] {
   const [first] = samples;
   if (first === undefined || samples.length === 1) return [];
@@ -265,7 +265,7 @@ export function trendLines(samples: readonly Sample[], now: number, active: numb
   return [{ text, tone: 'dim' }];
 }
 
-/** The newest first; an open one with the name by which a person settles it. */
+/** Lists conflicts, newest first. An open one is shown with the id that an operator needs to resolve it. */
 export function conflictLines({ conflicts, open, total, next }: ConflictPage): readonly Line[] {
   if (total === 0) return [{ text: 'no conflicts so far', tone: 'dim' }];
   const lines = conflicts.map(({ id, at, agent, type, priority, resolveBy, expected, received, settled }): Line => {

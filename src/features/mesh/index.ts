@@ -1,4 +1,7 @@
-/** The mesh: thousands of agents that act at a common target time. */
+/**
+ * The API of the mesh feature: thousands of numbered agents that act at a common target time, the commands that operate them, and
+ * scatter-gather.
+ */
 export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './strategies.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';

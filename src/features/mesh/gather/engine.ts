@@ -1,4 +1,7 @@
-/** Runs one gather: finds its members, calls them, feeds the tally, and aborts what is still open at the end. */
+/**
+ * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their answers until a quorum is
+ * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
+ */
 import { CancelledError, canonicalJson, copyJson, messageOf, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
@@ -16,14 +19,14 @@ import type {
 const TIMEOUT_MS = 60_000;
 
 export interface GatherPlan<R> {
-  /** What it throws rejects the gather. */
+  /** Builds the request. If it throws, the gather rejects. */
   readonly request: () => GatherRequest;
   readonly source: GatherSource;
-  /** Validates and copies an answer. What it throws fails that member. */
+  /** Validates and copies an answer. If it throws, that member counts as failed. */
   readonly accept: (answer: unknown, member: string) => R;
-  /** Acts like the caller's signal. */
+  /** Cancels the gather, like the caller's signal. */
   readonly closed?: AbortSignal | undefined;
-  /** The result waits for this, which is called once the gather has ended. */
+  /** Called once the gather has ended. The result waits for it. */
   readonly recorded?: (() => Promise<void>) | undefined;
 }
 
@@ -41,7 +44,7 @@ class GatherRun<R> {
   readonly #ended = new AbortController();
   readonly #outcomes: GatherOutcome<R>[] = [];
   readonly #answers = new Map<number, GatherAnswer<R>>();
-  /** The calls in flight, by `2 * member`, and one more for a hedge. */
+  /** The calls in flight. The key is `2 * member`, plus one for a hedge. */
   readonly #calls = new Map<number, AbortController>();
   readonly #unneeded = new CancelledError('the gather no longer needs this answer');
   #changed: PromiseWithResolvers<void> | null = null;
@@ -64,7 +67,7 @@ class GatherRun<R> {
   }
 
   iterate(): AsyncIterator<GatherOutcome<R>> {
-    this.result.catch(() => {}); // the iteration throws it
+    this.result.catch(() => {}); // the iterator rethrows the error
     return this.#each();
   }
 
@@ -129,7 +132,10 @@ class GatherRun<R> {
       .catch((error: unknown) => this.#reject(error));
   }
 
-  /** False for a call that was aborted, or that ended after the deadline while the timer was held up. */
+  /**
+   * Whether a call's outcome counts. It does not if the call was aborted, or ended after the deadline while the timer was
+   * delayed.
+   */
   #counts(key: number): boolean {
     if (!this.#calls.delete(key)) return false;
     if (performance.now() > this.#deadline) this.#finish('timeout');

@@ -1,4 +1,4 @@
-/** Checks the options of a gather, and applies them to the members that offer its contract. */
+/** Validates the options of a scatter-gather, and applies them to select members and derive the quorum rule. */
 import {
   checkOptions,
   InvalidOptionError,
@@ -38,7 +38,9 @@ export function checkGatherOptions(options: unknown): void {
   checkOptions<GatherOptions>('gather', options, GATHER_RULES);
 }
 
-/** A named member that is missing is an error, because leaving it out would lower a quorum that is a share. */
+/**
+ * Selects the members to call. A named member that is missing is an error, because omitting it would lower a fractional quorum.
+ */
 export function invite(type: string, offering: readonly GatherTarget[], options: GatherOptions<never>): GatherTarget[] {
   const named = new Set(options.members);
   const present = new Set(offering.map(({ name }) => name));

@@ -1,39 +1,40 @@
 /**
- * The deterministic core of a gather. It counts how the calls end, decides when the quorum is reached or impossible, and plans the
- * hedges. Members are numbered from 0, and times are milliseconds since the first calls, which all start together.
+ * The deterministic core of a scatter-gather. It counts how the calls end, decides when the quorum is reached or impossible, and
+ * plans the hedges (second calls to slow members). Members are numbered from 0, and times are milliseconds since the first calls,
+ * which all start together.
  */
 import type { GatherAmount } from '../../../platform/gather-types.ts';
 
-/** A learned delay is at least this many times the median latency, so that members of similar speed are not hedged. */
+/** A learned hedge delay is at least this many times the median latency, so that members of similar speed are not hedged. */
 const SLOW_FACTOR = 2;
 
 export interface TallyRule {
   readonly invited: number;
   readonly needed: number;
-  /** Goes on until every member has ended, also once the quorum is impossible. */
+  /** Whether to continue until every member has finished, even once the quorum is impossible. */
   readonly waitsForAll: boolean;
   /** The maximum number of extra calls. */
   readonly hedgeBudget: number;
-  /** Learned if undefined. */
+  /** The delay before hedging. If undefined, it is learned from the answers. */
   readonly hedgeAfterMs: number | undefined;
 }
 
 export function countOf(amount: GatherAmount, invited: number): number {
-  // 0.07 * 100 is slightly more than 7.
+  // The tolerance keeps floating-point error from rounding up: 0.07 * 100 is slightly more than 7.
   return typeof amount === 'number' ? Math.ceil(amount * invited * (1 - 1e-12)) : amount.count;
 }
 
 export class Tally {
-  /** When `hedge` is due. Null while that is unknown, and afterwards. */
+  /** When to call `hedge`. Null while that is unknown, and after the call. */
   hedgeAt: number | null;
   hedges = 0;
   /** The largest group of members that agree. */
   leading: readonly number[] = [];
   readonly #rule: TallyRule;
-  /** By member: its open calls. 0 once it has ended. */
+  /** The number of open calls to each member, which is 0 once it has finished. */
   readonly #calls: Uint8Array;
   readonly #groups = new Map<string, number[]>();
-  /** Of the answers, ascending. */
+  /** The latencies of the answers, in ascending order. */
   readonly #latencies: number[] = [];
   #open: number;
   #isLearning: boolean;
@@ -56,7 +57,7 @@ export class Tally {
     return this.#calls[member] !== 0;
   }
 
-  /** An open member has answered. Answers with the same `key` agree; null agrees with nothing. */
+  /** Records a member's answer. Answers with the same `key` agree, and null agrees with nothing. */
   answered(member: number, key: string | null, now: number): void {
     this.#calls[member] = 0;
     this.#latencies.push(now);
@@ -68,14 +69,14 @@ export class Tally {
     this.#ended(now);
   }
 
-  /** A call of an open member has failed. True if that was its last. */
+  /** Records a failed call. Returns true if it was the member's last open call. */
   failed(member: number, now: number): boolean {
     if ((this.#calls[member]! -= 1) > 0) return false;
     this.#ended(now);
     return true;
   }
 
-  /** The members to call a second time. */
+  /** Returns the members to call a second time. */
   hedge(): number[] {
     const members: number[] = [];
     for (const [member, calls] of this.#calls.entries())
@@ -88,7 +89,9 @@ export class Tally {
     return members;
   }
 
-  /** Hedges are due once half of the quorum has answered, and the budget could supply the answers that are missing. */
+  /**
+   * Called when a member finishes. Schedules the hedges once half of the quorum has answered and the budget could cover the rest.
+   */
   #ended(now: number): void {
     this.#open -= 1;
     const { needed, hedgeBudget } = this.#rule;

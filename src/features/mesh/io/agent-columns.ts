@@ -1,20 +1,24 @@
 /**
- * What every agent of a mesh is and knows, by number, in memory that all its threads share: a host thread that dies takes none of it
- * along, and a halt counts at once, also where a loop hangs. 16 B an agent; pages that nobody touched cost nothing.
+ * The state of every agent of a mesh, as arrays indexed by agent number in memory that all threads share. It therefore survives
+ * the death of a host thread, and a halt takes effect at once even if an event loop hangs. It takes 16 bytes per agent, and
+ * untouched pages cost nothing.
  */
 export interface AgentColumns {
   readonly alive: Uint8Array;
-  /** Halted: begins nothing, and what it has in hand comes to nothing. */
+  /** 1 if the agent is halted. It then starts no work, and its work in progress is discarded. */
   readonly held: Uint8Array;
-  /** The hash of everything that it was told. */
+  /** The hash of the broadcasts that the agent has received. */
   readonly context: Uint32Array;
-  /** How much it has done. */
+  /** The number of its commits. */
   readonly done: Uint32Array;
-  /** What it has in hand. */
+  /** Its queue depth, including work in progress. */
   readonly depth: Uint16Array;
-  /** Calls of its program that have not ended. Counted before its halt is looked at, so that whoever halts it sees one or prevents it. */
+  /**
+   * The number of its running module calls. A call is counted before the halt flag is read, so a halt either sees the call or
+   * prevents it.
+   */
   readonly calls: Uint16Array;
-  /** Those of `calls` that are no longer awaited. */
+  /** The number of those calls that are no longer awaited. */
   readonly abandoned: Uint16Array;
 }
 

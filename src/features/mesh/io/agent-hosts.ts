@@ -1,7 +1,9 @@
 /**
- * The hosts of a live mesh on this machine: a thread for each, with its agents as rows, and the hub of the bus that they share with
- * the root. Starts them, ends them, and does to them on purpose what machines do by accident. A thread that dies, or whose loop hangs,
- * is told to whoever opened it and started anew under its next incarnation; what its agents know is in memory that outlives it.
+ * Supervises the hosts of a numbered mesh: one worker thread per host, each running many agents, and the hub of the bus that
+ * connects them to the root. It starts and stops the threads, and can inject failures. A thread that dies or hangs is reported
+ * through `onEnded` and restarted under its next incarnation number. Its agents' state is in shared memory, which outlives it.
+ *
+ * Each host also has a "gate", a second thread that commits its prepared agents at an operation's target time.
  */
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -24,38 +26,41 @@ import { admitAll, identityOf, meshAddress } from './membership.ts';
 import { type Mix, type TrafficRoom, Sink, type Traffic, type Undelivered } from './traffic.ts';
 import type { ModuleShape, WorkName } from './work.ts';
 
-/** A clock that was set is followed so soon, and a loop that hangs is looked for so often. */
+/** The interval for following clock adjustments and checking for hung threads. */
 const LOOK_MS = 250;
-/** Five beats missed. The agents were taken for lost after three; what holds a loop for so long will not let go of it. */
+/**
+ * A thread is hung after five missed heartbeats. Its agents count as lost after three, and a loop blocked this long rarely
+ * recovers.
+ */
 const HUNG_MS = 5_000;
-/** From this long after the last beat, the agent that is running is sampled. */
+/** After this long without a heartbeat, the running agent is sampled to find the cause. */
 const SUSPECT_MS = 2_000;
-/** Programs of halted agents have so long to end by themselves: with what comes before and after it, a halt takes less than a second. */
+/** How long a halted agent's module has to stop before its thread is terminated. It keeps the whole halt under a second. */
 const HALTED_MS = 500;
-/** Between a death and the next start: none at first, then more and more for one that keeps dying. */
+/** The backoff for restarting a thread that keeps dying. The first restart is immediate. */
 const AGAIN_MS = 500;
 const AGAIN_MS_MAX = 30_000;
-/** Whoever lived for so long did not die of its start. */
+/** A thread that ran this long did not fail at start-up, so its backoff is reset. */
 const STEADY_MS = 60_000;
 const ANSWER_MS_MAX = 5_000;
-/** For measured traffic, beside the time that it is meant to take. */
+/** The timeout of a traffic measurement, in addition to its planned duration. */
 const TRAFFIC_MS_MAX = 30_000;
-/** Of a thread, for what it has just made: with more V8 waits longer and then walks through the whole heap, for many ms at a time. */
+/** The size of a thread's young generation. With a larger one, V8 collects less often and pauses for many milliseconds. */
 const YOUNG_MB = 24;
-/** A room that is full has turns enough to work on meanwhile. */
+/** The pause before delivery resumes to an actor whose inbox is full. It has enough work to do meanwhile. */
 const FULL_MS = 1;
 
 export interface AgentHostsOptions {
-  /** By host: the dense numbers of its agents, as they are now. */
+  /** Returns the current agent numbers of a host. */
   readonly agentsOn: (host: number) => Uint32Array;
   readonly hosts: number;
-  /** Shared, by number; as long as the mesh may grow. */
+  /** Each agent's class, in shared memory and sized for the largest that the mesh may grow. */
   readonly classOf: Uint8Array;
   readonly work: WorkName;
   readonly onUndelivered: (undelivered: Undelivered) => void;
-  /** Its thread is gone, and the next one is on its way. */
+  /** Called when a host's thread has exited and is about to be restarted. */
   readonly onEnded: (ended: HostEnded) => void;
-  /** Receives every non-empty answer of a module, whole. */
+  /** Receives every non-empty answer of a module, untruncated. */
   readonly onAnswers?: (batch: AnswerBatch) => void;
   /** An agent's code failed outside any call, and the agent should be quarantined. Its thread keeps running. */
   readonly onFault?: (fault: AgentFault) => void;
@@ -64,31 +69,31 @@ export interface AgentHostsOptions {
 export interface HostEnded {
   readonly host: number;
   readonly why: string;
-  /** Whose program held its loop; null: nobody's, or nobody knows. */
+  /** The agent whose module crashed or blocked the thread, or null if there is none or it is unknown. */
   readonly agent: number | null;
 }
 
 type Distributed<T> = T extends unknown ? Omit<T, 'ask'> : never;
 type Answer = Extract<LocalAnswer, { readonly ask: number }>;
 
-/** The threads of one host, one after another. */
+/** The supervision state of one host, across restarts of its thread. */
 interface Line {
   readonly host: number;
   readonly start: Omit<HostStart, 'agents' | 'incarnation' | 'answers' | 'poison'>;
   worker: Worker | null;
   answers: MessagePort | null;
-  /** Who was running each time the blocked thread was looked at. */
+  /** The agent that was running each time the blocked thread was sampled. */
   suspects: (Suspect | null)[];
   isUp: boolean;
   incarnation: number;
   startedAt: number;
-  /** In a row, soon after their start. */
+  /** Consecutive exits soon after starting. */
   deaths: number;
   beats: number;
   beatAt: number;
   again: NodeJS.Timeout | null;
   readonly waiting: Map<number, (answer: Answer | null) => void>;
-  /** Why it was ended for a halt; '': it was not. */
+  /** The reason if the thread was terminated for a halt, otherwise ''. */
   halted: string;
 }
 
@@ -103,7 +108,7 @@ export class AgentHosts {
   readonly #looking: NodeJS.Timeout;
   #lookedAt = performance.now();
   #asked = 0;
-  /** Of the traffic that is measured now. */
+  /** The receiver of the traffic measurement in progress. */
   #sink: Sink | null = null;
   #isClosing = false;
 
@@ -134,17 +139,18 @@ export class AgentHosts {
     this.#looking.unref();
   }
 
-  /** Resolves when every host is on the bus and its gate is awake. */
+  /** Resolves when every host is on the bus and its gate thread is running. */
   static async open(options: AgentHostsOptions): Promise<AgentHosts> {
     const { hosts, agentsOn, classOf, work } = options;
     const { crypto } = await openCrypto();
     const clock = embeddedClock();
     const ahead = new Float64Array(new SharedArrayBuffer(8));
-    // The finest reading of many: host time is whole ms, and its tick just after a change is the least late.
+    // `ahead` is host time minus machine time. Host time has whole milliseconds, so the maximum of many readings is the most
+    // exact.
     const read = (): number => clock.now() - machineMs();
     const settle = (): void => {
       const seen = read();
-      // Only ever forward, like host time itself.
+      // It only increases, because host time never goes back.
       if (seen > ahead[0]!) ahead[0] = seen;
     };
     ahead[0] = read();
@@ -175,14 +181,17 @@ export class AgentHosts {
     }
   }
 
-  /** These agents stop answering and forget what they knew. */
+  /** Kills agents: they stop answering and lose their state. */
   kill(agents: Uint32Array): void {
     const { alive, context, done } = this.columns;
     for (const agent of agents) alive[agent] = context[agent] = done[agent] = 0;
   }
 
-  /** From now on these begin and commit nothing, what they have in hand comes to nothing, and a thread in which a program of theirs
-   *  goes on is ended. Answers who has a program at work: it is over when `goesOn` says so. */
+  /**
+   * Halts agents. They start and commit nothing from now on, their work in progress is discarded, and a thread in which one of
+   * their module calls keeps running is terminated. Returns the agents with a running call; poll `goesOn` to see when it has
+   * ended.
+   */
   halt(agents: Uint32Array): Uint32Array {
     for (const agent of agents) Atomics.store(this.columns.held, agent, 1);
     for (const { worker } of this.#lines) worker?.postMessage({ do: 'halted' } satisfies LocalOrder);
@@ -195,7 +204,7 @@ export class AgentHosts {
     for (const agent of agents) this.columns.held[agent] = 0;
   }
 
-  /** A program of this agent is at work. */
+  /** Whether a module call of this agent is running. */
   goesOn(agent: number): boolean {
     return Atomics.load(this.columns.calls, agent) !== 0;
   }
@@ -214,17 +223,20 @@ export class AgentHosts {
     }
   }
 
-  /** Somebody may have committed whose halt was not seen yet. Over in a moment, and never for one who was halted before. */
+  /**
+   * Whether a commit that has not seen the latest halt may be in progress. This is brief, and never involves an agent halted
+   * earlier.
+   */
   get isCommitting(): boolean {
     return this.#lines.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
   }
 
-  /** On purpose: the thread of a host ends, or never comes back to its loop. */
+  /** Injects a failure: the host's thread exits, or blocks its event loop for good. */
   fail(host: number, how: 'exit' | 'hang'): void {
     this.#lines[host]?.worker?.postMessage({ do: 'fail', how } satisfies LocalOrder);
   }
 
-  /** What agents are at, the longest first. */
+  /** Returns the agents' work in progress, longest-running first. */
   async inHand(max: number): Promise<readonly InHand[]> {
     const answers = await this.#askAll({ do: 'in-hand', max });
     return answers
@@ -233,11 +245,14 @@ export class AgentHosts {
       .slice(0, max);
   }
 
-  /** For measurements: so many single messages from agents of all hosts, taken here and checked, or handled by `room`; 0 a second is as
-   *  fast as it goes. */
+  /**
+   * Measures throughput. The hosts send `count` single messages from their agents, which are checked here or handled by the given
+   * actor. A `perSecond` of 0 means as fast as possible.
+   */
   async traffic(mix: Mix, count: number, perSecond: number, room: TrafficRoom | null): Promise<Traffic> {
     const hosts = this.#lines.length;
-    const to = `${meshAddress(0)}/traffic-${(this.#asked += 1)}`; // what comes too late for one is not taken for the next one's
+    // A fresh address, so that late messages do not count for the next measurement.
+    const to = `${meshAddress(0)}/traffic-${(this.#asked += 1)}`;
     const withinMs = TRAFFIC_MS_MAX + (perSecond === 0 ? 0 : (1_000 * count) / perSecond);
     const sink = (this.#sink = new Sink(count, room));
     this.bus.attach(to, (envelope, _pull, received = envelope) => {
@@ -270,7 +285,7 @@ export class AgentHosts {
       if (worker === null) return;
       const exited = once(worker, 'exit');
       worker.postMessage({ do: 'close' } satisfies LocalOrder);
-      const late = setTimeout(() => void worker.terminate(), ANSWER_MS_MAX); // one that hangs hears nothing
+      const late = setTimeout(() => void worker.terminate(), ANSWER_MS_MAX); // a hung thread never reads the message
       await exited;
       clearTimeout(late);
     });
@@ -278,7 +293,7 @@ export class AgentHosts {
     await this.bus.close();
   }
 
-  /** The next thread of a host. Resolves when it is on the bus; rejects when it ended before. */
+  /** Starts a thread for a host. Resolves when it is on the bus, and rejects if it exits before that. */
   #start(line: Line): Promise<void> {
     line.incarnation += 1;
     line.start.pulse.fill(0);
@@ -304,7 +319,7 @@ export class AgentHosts {
     line.beats = 0;
     line.halted = '';
     let said = '';
-    worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // `exit` follows
+    worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // an `exit` event follows
     return new Promise((resolve, reject) => {
       worker.on('message', (answer: LocalAnswer) => {
         if (typeof answer !== 'object' || answer === null) return; // a module can post to this port too
@@ -345,14 +360,14 @@ export class AgentHosts {
 
   #ended(line: Line, why: string, wasBlocked: boolean): void {
     const found = wasBlocked ? culpritOf(line.suspects) : suspectIn(line.start.pulse);
-    const culprit = line.halted === '' ? found : null; // a halted agent did nothing wrong
+    const culprit = line.halted === '' ? found : null; // a halt is not the agent's fault
     if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));
     line.deaths = performance.now() - line.startedAt > STEADY_MS ? 1 : line.deaths + 1;
     this.#options.onEnded({ host: line.host, why, agent: culprit?.agent ?? null });
     const wait = line.deaths === 1 ? 0 : backoffMs(line.deaths - 2, AGAIN_MS, AGAIN_MS_MAX);
     line.again = setTimeout(() => {
       line.again = null;
-      this.#start(line).catch(() => {}); // it ended again, and was told so
+      this.#start(line).catch(() => {}); // the exit handler has already reported it
     }, wait);
   }
 
@@ -365,7 +380,7 @@ export class AgentHosts {
     }
   }
 
-  /** Ends threads that no longer come back to their loops. Whoever looks late itself has seen no beat for that long. */
+  /** Terminates threads whose event loop is blocked. If this check itself runs late, that delay is not counted against them. */
   #lookForHung(): void {
     const now = performance.now();
     const late = Math.max(0, now - this.#lookedAt - 2 * LOOK_MS);
@@ -379,7 +394,7 @@ export class AgentHosts {
     }
   }
 
-  /** Who hangs or is not there is left out of the answer. */
+  /** Sends a query to every host. Hosts that are hung or down are missing from the result. */
   async #askAll(order: Distributed<Extract<LocalOrder, { readonly ask: number }>>): Promise<readonly Answer[]> {
     const asked = this.#lines.flatMap(({ worker, waiting }) => {
       if (worker === null) return [];

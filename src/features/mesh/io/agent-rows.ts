@@ -1,10 +1,14 @@
 /**
- * The agents of one host as rows of typed arrays, so that an idle agent has no object, promise or timer. An agent prepares by its
- * synthetic work or its module's default export, and the gate commits it at T. Reports are batched, and work runs in slices of 1 ms.
- * Modules with their own `commit` are run by `TwoPhase`.
+ * Runs the agents of one mesh host thread as rows of typed arrays, so that an idle agent needs no object, promise or timer. An
+ * agent prepares for an operation by doing synthetic work or calling the default export of the user's module. It is then "parked"
+ * until the "gate", a separate thread, commits it at the target time T. Reports to the coordinator are batched, and work runs in
+ * slices of 1 ms. Modules with their own `commit` are run by `TwoPhase` instead.
  *
- *   prepare ─▶ waiting ─▶ at work ─▶ parked ─┄ T ┄─▶ committed        a dead or halted agent says nothing: its leader notices
- *                 └──────────┴───────────┴─ halted ─▶ nothing           also when it may go on before T
+ *   prepare ─▶ waiting ─▶ at work ─▶ parked ─┄ T ┄─▶ committed
+ *                 └──────────┴──────────┴─ halted ─▶ stopped, even if the halt ends before T
+ *
+ * A dead or halted agent sends no report, which its coordinator notices. An agent's "context" is a hash of the broadcasts that it
+ * has received.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { TimingWheel } from '../../../core/structures/index.ts';
@@ -18,88 +22,93 @@ import { agentsOf, conflictReports, REPORTED_AT_ONCE, type Said, TICK_MS } from 
 import type { Work } from './work.ts';
 
 const SLICE_MS = 1;
-/** Agents between two looks at the clock: 10 us of the simplest work. */
+/** Agents started between two reads of the clock. With the simplest work they take 10 us. */
 const AT_ONCE = 256;
-/** After T: then it is this loop that commits. A gate that is well has done so within one. */
+/** If the gate has not fired this long after T, this thread commits instead. A healthy gate fires within 1 ms. */
 const GATE_LATE_MS = 5;
-/** At work at once; more wait in their order. */
+/** The most agents at work at once. Further ones wait in order. */
 const JOBS_MAX = 65_536;
 /** A call may run for this long after the window around T has closed. */
 const OVERTIME_MS = 1_000;
-/** Tables under way: one for an operation, or two where standbys or latecomers did not fit. */
+/** The most active tables. An operation has one, or more if standbys or later agents did not fit. */
 const TABLES_MAX = 1_024;
 const TABLE_ROWS_MIN = 1_024;
+/** Row states. `PARKED` and `COMMITTED` are defined in `gate.ts`. */
 const WAITING = 0;
 const AT_WORK = 3;
+/** The agent reported a conflict and will not commit. */
 const REPORTED = 4;
-/** Another one commits in its place. */
+/** Another agent commits for this slot. */
 const STANDS_DOWN = 5;
-/** Committed, and said so. */
+/** The agent has committed, and that has been reported. */
 const TOLD = 6;
-/** Its agent was halted meanwhile, or began anew. */
+/** The agent was halted or restarted in the meantime. */
 const STOPPED = 7;
-/** Operations that are over and may be asked about. */
+/** The number of finished tables kept, so that their reports can be resent. */
 const OVER_MAX = 8;
-/** All threads of a machine read one clock; this is what handing over its reading costs. */
+/** The clock error bound of a host. All threads of a machine read one clock, so it only covers the time to pass on a reading. */
 export const BOUND_US = 50;
 
 export interface RowsOptions {
-  /** The agents of this host, by number: heartbeats count them in this order. */
+  /** The numbers of this host's agents, in the order that heartbeats use. */
   readonly agents: Uint32Array;
   readonly columns: AgentColumns;
   readonly work: Pick<Work, 'ms'>;
   /** Null for synthetic agents. */
   readonly module: { readonly calls: ModuleCalls; readonly deliveries: Deliveries } | null;
-  /** Receives whole answers before the report that mentions them. */
+  /** Receives the full answers before the report that summarizes them is sent. */
   readonly onAnswers: (batch: AnswerBatch) => void;
-  /** Shared with the gate, see there. */
+  /** The number of commits in progress, shared with the gate so that a halt can wait for them. */
   readonly committing: Int32Array;
-  /** Host time in ms with its fraction. */
+  /** Returns host time in fractional milliseconds. */
   readonly now: () => number;
   readonly say: (said: Said) => void;
   readonly gate: { arm(order: GateOrder): void; disarm(id: number): void };
-  /** Runs `turn` soon, once for each call. */
+  /** Schedules `turn` to run soon, once per call. */
   readonly soon: (turn: () => void) => void;
   readonly later: (turn: () => void, ms: number) => void;
   /** Machine time minus host time. */
   readonly machineAhead: () => number;
 }
 
-/** Who was told to prepare for one operation. A row is an agent in a place: its own, or one that it stands by for. */
+/**
+ * The agents instructed to prepare for one operation. Each row pairs an `agent` with the `owner` of its slot, which is another
+ * agent if it is a standby.
+ */
 interface Table {
   readonly id: number;
   readonly operation: string;
   readonly verb: string;
   readonly payload: unknown;
-  /** Of a broadcast that all are to know. */
+  /** For a broadcast to all agents, its texts and the contexts before and after. Otherwise null. */
   readonly told: Heard | null;
   readonly weight: number;
   readonly windowMs: number;
-  /** It has no T: an agent commits as soon as it is ready. */
+  /** True if the operation has no T, so that an agent commits as soon as it is ready. */
   readonly isImmediate: boolean;
-  /** Its agents call the module. */
+  /** Whether its agents call the user's module. */
   readonly isCalling: boolean;
-  /** Who is answered. */
+  /** The address that receives the reports. */
   readonly to: string;
   readonly agent: Uint32Array;
   readonly owner: Uint32Array;
   readonly heardAt: Float64Array;
   readonly forwardUs: Int32Array;
-  /** Shared with the gate. */
+  /** The state of each row. `agent`, `state` and `offUs` (the commit's offset from T) are shared with the gate. */
   readonly state: Uint8Array;
   readonly offUs: Int32Array;
   size: number;
-  /** The next row that has not begun. */
+  /** The next row that has not started. */
   next: number;
-  /** At work now. */
+  /** The number of rows at work. */
   open: number;
   epoch: number;
   target: number;
   hasFired: boolean;
   isOver: boolean;
-  /** Row by agent and owner, once somebody is told to stand down. */
+  /** The row for each agent and owner. It is built when the first agent is told to stand down. */
   rows: Map<number, number> | null;
-  /** Not said yet. */
+  /** Prepared rows that have not been reported yet. `late` has the rows that were parked after the gate fired. */
   ready: {
     readonly row: number;
     readonly waitUs: number;
@@ -138,12 +147,12 @@ export class AgentRows {
     this.#timers = new TimingWheel(JOBS_MAX, options.now());
     this.agents = options.agents;
     ({ alive: this.alive, held: this.held, context: this.context, done: this.done, depth: this.depth } = options.columns);
-    // What a thread before this one had in hand ended with it, and what its programs remembered.
+    // The previous thread's work in progress and its module's memory ended with it.
     for (const agent of options.agents) this.depth[agent] = 0;
     if (options.module !== null) this.#beginAnew(options.agents);
   }
 
-  /** These live here from now on, and no others. Who is new begins. */
+  /** Replaces this host's set of agents, and starts the new ones. */
   adopt(agents: Uint32Array): void {
     const known = new Set(this.agents);
     const fresh = agents.filter((agent) => !known.has(agent));
@@ -152,7 +161,7 @@ export class AgentRows {
     this.agents = agents;
   }
 
-  /** These know nothing: they count as knowing what they are told from now on, and nothing else. */
+  /** Resets these agents to an empty context, as if they had received no broadcast. */
   #beginAnew(agents: Iterable<number>): void {
     for (const agent of agents) {
       this.context[agent] = 0;
@@ -160,7 +169,10 @@ export class AgentRows {
     }
   }
 
-  /** False: more operations than this host holds; their agents stay silent, and standbys are asked. */
+  /**
+   * Queues agents to prepare. Returns false if the host has too many operations; the agents then stay silent, and standbys take
+   * over.
+   */
   prepare(said: mesh.Prepare, to: string, heardAt: number): boolean {
     const agents = agentsOf(said.runs);
     const table = this.#tableFor(said, to, agents.length);
@@ -194,25 +206,28 @@ export class AgentRows {
       this.#options.module?.calls.cancel(({ operation }) => operation === said.operation, 'the operation has ended');
   }
 
-  /** The gate has committed who was parked. */
+  /** Called when the gate has committed a table's parked rows. */
   fired(id: number): void {
     const table = this.#tables.get(id);
     if (table === undefined || table.isOver) return;
     table.hasFired = true;
     const committed: number[] = [];
-    // The gate does not know who died while it waited.
+    // The gate does not know which agents died while it waited.
     for (let row = 0; row < table.size; row++) {
       if (table.state[row] === COMMITTED && this.alive[table.agent[row]!] === 1) committed.push(row);
       else if (table.state[row] === PARKED) table.late.push(row); // it became ready just after the gate had passed
     }
-    this.#sayReady(table); // what was prepared in this tick comes before its commit
+    this.#sayReady(table); // a prepare must be reported before its commit
     this.#sayCommitted(table, committed);
     this.#endIfDone(table);
   }
 
-  /** Whoever was gone, or knows something wrong, begins anew: that others know it is no reason to believe that this one does. */
+  /**
+   * Restarts agents that are dead or, with `reload`, all of them, and returns those. They start with an empty context, because
+   * their peers' context says nothing about their own state.
+   */
   restore({ agents, reload = false }: mesh.Restore): ReadonlySet<number> {
-    // A thread that was started anew has agents who are well.
+    // After a thread restart the agents are already alive, and need no reset.
     const gone = new Set(agents.filter((agent) => reload || this.alive[agent] === 0));
     this.drop((agent) => gone.has(agent));
     for (const agent of gone) this.alive[agent] = 1;
@@ -220,23 +235,23 @@ export class AgentRows {
     return gone;
   }
 
-  /** What these have in hand comes to nothing. */
+  /** Discards the work in progress of the matching agents. */
   drop(isMeant: (agent: number) => boolean): void {
     for (const table of this.#tables.values())
       for (let row = 0; row < table.size; row++) {
         if (!isMeant(table.agent[row]!)) continue;
-        // Who is committed in this instant is committed.
+        // Compare-and-swap, so that a commit that the gate is making right now is not undone.
         for (const from of [WAITING, AT_WORK, PARKED]) Atomics.compareExchange(table.state, row, from, STOPPED);
       }
   }
 
-  /** Its agent is gone or halted, or was since it was told. */
+  /** Whether the row's agent is dead or halted, or has been since it was instructed. */
   #isOut({ agent: agents, state }: Table, row: number): boolean {
     const agent = agents[row]!;
     return this.alive[agent] === 0 || this.held[agent] !== 0 || state[row] === STOPPED;
   }
 
-  /** The longest first. */
+  /** Returns the work in progress, longest-running first. */
   inHand(max: number): readonly InHand[] {
     if (this.#options.module !== null) return this.#options.module.calls.inHand(max);
     const now = this.#options.now();
@@ -258,14 +273,14 @@ export class AgentRows {
   #tableFor(said: mesh.Prepare, to: string, rows: number): Table | null {
     const { operation, verb, payload, weight, epoch, target } = said;
     const isImmediate = said.timing === 'at-once';
-    let room = Math.max(TABLE_ROWS_MIN, Math.ceil(1.5 * rows)); // for who is told later, and for standbys
+    let room = Math.max(TABLE_ROWS_MIN, Math.ceil(1.5 * rows)); // spare rows for later agents and for standbys
     for (const table of this.#tables.values()) {
       if (table.operation !== operation || table.isOver) continue;
       if (table.size + rows <= table.agent.length) return table;
-      room = Math.max(room, 2 * table.agent.length); // each costs the gate an order
+      room = Math.max(room, 2 * table.agent.length); // grow geometrically, because each table costs the gate a timer
     }
     if (this.#tables.size >= TABLES_MAX) return null;
-    // One buffer for all; states last, because the others must lie at a multiple of four.
+    // One buffer holds all shared columns. The one-byte states come last, because the others need four-byte alignment.
     const shared = new SharedArrayBuffer(room * 9);
     const table: Table = {
       id: (this.#ids += 1),
@@ -307,7 +322,9 @@ export class AgentRows {
     later(() => this.#commitFor(table), Math.max(0, target + GATE_LATE_MS - now()));
   }
 
-  /** A machine that shares its cores may stop one of them for 100 ms, and the gate's thread with it: then this loop commits who is parked. */
+  /**
+   * Commits the parked rows on this thread if the gate is late. A machine with shared cores may stall the gate's core for 100 ms.
+   */
   #commitFor(table: Table): void {
     const { committing, now } = this.#options;
     if (table.hasFired || table.isOver || now() < table.target) return;
@@ -326,7 +343,7 @@ export class AgentRows {
     });
   }
 
-  /** One slice: timers that are due, then agents that have not begun. */
+  /** Runs one slice: first the timers that are due, then agents that have not started. */
   #turnNow(): void {
     const { now } = this.#options;
     const until = now() + SLICE_MS;
@@ -343,11 +360,11 @@ export class AgentRows {
       this.#queue.shift();
       this.#tickSoon(table);
     }
-    if (hasPlace && this.#queue.length > 0) this.#turnSoon(); // else when one of them is done
+    if (hasPlace && this.#queue.length > 0) this.#turnSoon(); // without a free job slot, the next finished job resumes the queue
     this.#wake();
   }
 
-  /** False: no place for one more. */
+  /** Starts a row's work. Returns false if there is no free job slot. */
   #begin(table: Table, row: number): boolean {
     const agent = table.agent[row]!;
     // A broadcast is delivered however late; other work is not started after its time limit.
@@ -358,7 +375,7 @@ export class AgentRows {
     }
     const { work, now } = this.#options;
     if (table.told !== null && !buildsOn(table.told, this.context[agent]!)) {
-      // Whoever heard this already is ready: it was told again by somebody who did not know.
+      // An agent that already has this broadcast is ready, since it is a duplicate. Any other context is a conflict.
       const isKnown = this.context[agent] === table.told.after;
       this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceOf(table.told, this.context[agent]!));
       return true;
@@ -421,7 +438,7 @@ export class AgentRows {
     const agent = table.agent[row]!;
     if (table.isOver || this.#isOut(table, row)) {
       this.depth[agent] = Math.max(0, this.depth[agent]! - 1);
-      return this.#tickSoon(table); // it may have been the last one
+      return this.#tickSoon(table); // it may have been the table's last open row
     }
     const wait = Math.max(0, Math.round((since - table.heardAt[row]!) * 1_000));
     const service = Math.max(0, Math.round((this.#options.now() - since) * 1_000));
@@ -440,7 +457,7 @@ export class AgentRows {
     if (table.ready.length >= REPORTED_AT_ONCE) this.#sayReady(table);
   }
 
-  /** An agent without a program of its own answers with what it knows: the hash of its context. */
+  /** A synthetic agent answers a question with its context hash. */
   #answer({ verb, payload }: Table, agent: number): string {
     return verb === 'observe' && !isProbe(payload) ? contextText(this.context[agent]!) : '';
   }
@@ -472,7 +489,7 @@ export class AgentRows {
         epoch,
         ...placesOf(table, rows),
         forward_us: rows.map((row) => table.forwardUs[row]!),
-        bound_us: 0, // none beyond what the host promises
+        bound_us: 0, // no clock error beyond the host's own
         wait_us: part.map(({ waitUs }) => waitUs),
         service_us: part.map(({ serviceUs }) => serviceUs),
         ...(conflicts.length === 0 ? {} : { conflicts }),
@@ -513,7 +530,7 @@ export class AgentRows {
       this.done[table.agent[row]!]! += 1;
       this.#learn(table, row);
     }
-    this.#tellCommitted(table, committed); // whoever hears of it finds that they know it
+    this.#tellCommitted(table, committed); // last, so that the state is up to date when the report arrives
   }
 
   #tellCommitted(table: Table, committed: readonly number[]): void {
@@ -525,7 +542,9 @@ export class AgentRows {
     }
   }
 
-  /** What was said of these may be lost; of whom nothing is in hand any more, nothing will come. */
+  /**
+   * Resends the commit reports for these slots, in case they were lost. Slots with no work in progress are reported as `nothing`.
+   */
   recount({ operation, owners }: mesh.Recount, to: string): void {
     const [asked, idle] = [new Set(owners), new Set(owners)];
     for (const table of [...this.#tables.values(), ...this.#over]) {
@@ -578,7 +597,7 @@ export class AgentRows {
     for (; table.next < table.size; table.next++) this.depth[table.agent[table.next]!]! -= 1;
   }
 
-  /** One real timer for all that are armed. */
+  /** Sets one real timer for the earliest entry of the timing wheel. */
   #wake(): void {
     const next = this.#timers.nextAt();
     const now = this.#options.now();

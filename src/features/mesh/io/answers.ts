@@ -1,4 +1,4 @@
-/** Turns what a module returned or threw into text that can be reported. */
+/** Converts what a user's mesh module returned or threw into text that can be reported to the coordinator. */
 import { hash } from 'node:crypto';
 import { mesh } from '../../../core/contracts/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
@@ -6,11 +6,11 @@ import { messageOf } from '../../../core/kernel/index.ts';
 export const ANSWER_BYTES_MAX: number = 1024 * 1024;
 const EXCERPT_MAX = 1_000;
 
-/** The whole answers of some agents to one operation. */
+/** The full answers of some agents to one operation. */
 export interface AnswerBatch {
   readonly operation: string;
   readonly agents: number[];
-  /** Present if any of them is a standby: whose place each agent has. */
+  /** Present if any agent is a standby: the invited agent for which each one answers. */
   readonly owners?: number[];
   readonly answers: string[];
 }
@@ -18,7 +18,7 @@ export interface AnswerBatch {
 /** Why an agent could not do what it was asked. */
 export type Refusal = Omit<mesh.Conflict, 'agent' | 'context'>;
 
-/** A string or `{ text }` as it is, `null` and `undefined` as no answer, and anything else as JSON. */
+/** Encodes a string or `{ text }` as it is, `null` and `undefined` as no answer, and anything else as JSON. */
 export function encodeAnswer(value: unknown): string {
   let answer: string;
   try {
@@ -39,7 +39,7 @@ function serialize(value: unknown): string {
   return answer;
 }
 
-/** What a report carries for an answer. It fits into a message, and is equal for equal answers. */
+/** Returns the answer, or a prefix and a hash if it does not fit into a report. Equal answers give equal results. */
 export function digestOf(answer: string): string {
   if (answer.length <= mesh.ANSWER_MAX && answer.isWellFormed()) return answer;
   return `${answer.slice(0, mesh.ANSWER_MAX - 20).toWellFormed()}… ${hash('sha256', answer).slice(0, 16)}`;
