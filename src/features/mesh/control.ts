@@ -1,6 +1,6 @@
 /**
  * The control socket through which commands in any terminal reach the mesh that is running on this machine. Each call is one
- * request and one reply. `place` is the state directory that identifies the mesh.
+ * request and one reply. `place` is the project directory, which has at most one running mesh.
  */
 import { resolve } from 'node:path';
 import { messageOf } from '../../core/kernel/index.ts';
@@ -18,7 +18,7 @@ const ANSWER_MS_MAX = 90_000; // an operation may take a minute
 const CALLING = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
 const PHASES_MAX = 5;
 
-/** The sockets that `offerMesh` serves, by state directory. */
+/** The sockets that `offerMesh` serves, by project directory. */
 const offered = new Map<string, MeshServer>();
 
 /** A mesh's control socket. It opens before the mesh is up, so that no second mesh can start in the same directory meanwhile. */
@@ -48,7 +48,7 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
   return { ...server, up: (live) => void (desk = new Desk(live)) };
 }
 
-/** Serves a program's mesh until it is closed, unless a mesh is already served for this state directory. */
+/** Serves a program's mesh until it is closed, unless a mesh is already served for this directory. */
 export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (meshIsLive(place)) return;
   const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(messageOf(error)));
@@ -68,7 +68,7 @@ async function withdraw(place: string): Promise<void> {
   await server?.close();
 }
 
-/** Whether a mesh is running for this state directory. It removes the files that a killed one left behind. */
+/** Whether a mesh is running for this directory. It removes the files that a killed one left behind. */
 export function meshIsLive(place: string): boolean {
   return !clearDeadHost(hostFileOf(place));
 }

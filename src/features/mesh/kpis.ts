@@ -1,6 +1,7 @@
 /**
- * The figures by which a mesh is judged, worked out from its ledger: one entry for each operation says how many were invited, ready,
- * committed in the window and in conflict, in all and by cluster. A figure without entries is unknown, never good.
+ * Computes a mesh's key performance indicators and compares them with their targets. Most come from the ledger, which has one
+ * entry per operation with the numbers of agents that were invited, ready, in conflict, and committed within the window around
+ * the target time T. A KPI without data is reported as unknown, never as met.
  */
 import type { Accuracy, Calibration, Job, Service } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
@@ -16,22 +17,22 @@ export interface OperationEntry {
   readonly committed: number;
   readonly conflict: number;
   readonly extra: number;
-  /** Of clusters in which somebody did not commit: number, invited, committed. */
+  /** The clusters in which some agent did not commit in the window. */
   readonly clusters: readonly (readonly [cluster: number, invited: number, committed: number])[];
-  /** Who did not commit in the window, where they were few. */
+  /** The agents that did not commit in the window. Empty if there were many. */
   readonly missed: readonly number[];
-  /** Asked, and never heard. */
+  /** The number of agents that were instructed and never responded. */
   readonly silent: number;
-  /** Ready as it was known before T. */
+  /** The number of ready agents that was forecast before T. */
   readonly forecast: number;
-  /** From asking to T, and from being prepared to T on average, ms. */
+  /** The milliseconds from the request to T. `held` is the mean time that a prepared agent waited for T. */
   readonly lead: number;
   readonly held: number;
-  /** T was given by whoever asked. */
+  /** True if the caller chose T, or the operation waited for a user's module. */
   readonly given: boolean;
-  /** Each has a T of its own; an older entry does not say how many there were. */
+  /** The number of phases, each with its own T. Absent in older entries. */
   readonly phases?: number;
-  /** What it cost the root; an older entry has none of it. */
+  /** The operation's cost at the root. Absent in older entries. */
   readonly cost?: Cost;
 }
 
@@ -42,14 +43,14 @@ export interface Kpi {
   readonly label?: string;
   readonly value: string;
   readonly target: string;
-  /** null: nothing to judge by. */
+  /** Whether the target is met, or null if there is not enough data. */
   readonly met: boolean | null;
 }
 
 export interface Kpis {
   readonly operations: number;
   readonly rows: readonly Kpi[];
-  /** That committed least of what they were asked for. */
+  /** The clusters with the lowest share of commits. */
   readonly weakest: readonly { readonly cluster: number; readonly invited: number; readonly committed: number }[];
 }
 
@@ -69,15 +70,16 @@ const LABELS: Readonly<Record<string, string>> = {
   'sector back after an outage, longest': 'longest sector outage',
 };
 
+/** The share of the agents from which an operation counts as mesh-wide. */
 const MESH_WIDE = 0.5;
 const CHRONIC_MIN = 20;
-/** Sends; the clock of a thread's CPU ticks in ms. */
+/** The sends needed to estimate planning time, because a thread's CPU clock only has millisecond resolution. */
 const PLANNED_MIN = 100_000;
-/** Of a class, until chance is no longer seen: what was measured at the start is not what work will be like. */
+/** The predictions needed per class, so that neither chance nor the start-up measurements dominate its calibration. */
 const PREDICTIONS_MIN = 20_000;
-/** One second is a thousandth of a quarter of an hour. */
+/** The uptime needed to judge availability. In 15 minutes, a single bad second would use up the 0.1 % allowance. */
 const SERVED_MS_MIN = 3_600_000;
-/** How operations are called by which the mesh only measures itself: nobody waits for them. */
+/** The id prefix of operations that only measure latency. The KPIs ignore them. */
 export const MEASURE = 'measure';
 
 export interface Measured {
@@ -86,7 +88,7 @@ export interface Measured {
   readonly service: Service;
   readonly accuracy: Accuracy;
   readonly calibration: readonly Calibration[];
-  /** By host: how well its clock is known, ms. */
+  /** The clock error bound of each host, in milliseconds. */
   readonly clockBoundsMs: readonly number[];
   readonly jobs: readonly Job[];
 }
@@ -100,7 +102,7 @@ export function kpisOf({ entries, agents, service, accuracy, calibration, clockB
     const value = (100 * part) / of;
     return { name, value: `${value.toFixed(2)} %`, target, met: isMost ? value <= least : value >= least };
   };
-  // Times and costs are promised for one T, not for a strategy that somebody chose to have several.
+  // The latency and cost targets apply to mesh-wide operations with one phase and an automatic T.
   const cascades = asked.filter(({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1);
   const span = (name: string, values: readonly number[], most: number): Kpi => {
     const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
@@ -195,7 +197,7 @@ function withLabel(kpi: Kpi): Kpi {
   return label === undefined ? kpi : { ...kpi, label };
 }
 
-/** Who misses T in more than one of twenty operations. A mesh that was asked less often knows nobody so well. */
+/** The share of agents that miss T in more than one of twenty operations. It needs at least `CHRONIC_MIN` operations. */
 function chronic(asked: readonly OperationEntry[], agents: number): Kpi {
   const [name, target] = ['agents late again and again', '<= 1 %'];
   if (asked.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
@@ -205,7 +207,10 @@ function chronic(asked: readonly OperationEntry[], agents: number): Kpi {
   return { name, value: `${((100 * late) / agents).toFixed(2)} %`, target, met: late <= 0.01 * agents };
 }
 
-/** A prediction at .95 holds 95 times of a hundred, or it promises too much or waits too long. */
+/**
+ * The worst calibration error. A prediction at the 0.95 quantile should hold 95 % of the time; otherwise it is too short or too
+ * long.
+ */
 function promised(calibration: readonly Calibration[]): Kpi {
   const off = calibration
     .filter(({ predictions }) => predictions >= PREDICTIONS_MIN)
@@ -216,7 +221,7 @@ function promised(calibration: readonly Calibration[]): Kpi {
   return { name, value: `${most.toFixed(1)} points`, target, met: most <= 1 };
 }
 
-/** null: nobody measured it. */
+/** Builds a KPI with an upper limit. A null `value` means that it has not been measured. */
 function atMost(name: string, value: number | null, most: number, unit: string, target = `<= ${most} ${unit}`): Kpi {
   if (value === null) return { name, value: 'unknown yet', target, met: null };
   return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= most };
@@ -233,7 +238,7 @@ function predicted({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
   ];
 }
 
-/** Of operations for most of the mesh: what they cost does not depend on who is named. */
+/** The root's CPU time and traffic. Only mesh-wide operations count, because their cost does not depend on a list of targets. */
 function rootCosts(cascades: readonly OperationEntry[]): readonly Kpi[] {
   const costs = cascades.flatMap(({ cost }) => (cost === undefined ? [] : [cost]));
   const said = costs.map((cost) => cost.said).toSorted((a, b) => a - b)[Math.floor(0.95 * costs.length)] ?? null;
@@ -246,7 +251,9 @@ function rootCosts(cascades: readonly OperationEntry[]): readonly Kpi[] {
   ];
 }
 
-/** In minutes and hours, apart from everything that is measured in ms. */
+/**
+ * How many questions people answered in time. This takes minutes or hours, so it is kept apart from the millisecond latencies.
+ */
 function people(jobs: readonly Job[]): readonly Kpi[] {
   const asked = jobs.filter(({ agent, state }) => agent === null && (state === 'done' || state === 'expired'));
   if (asked.length === 0) return [];
@@ -271,7 +278,7 @@ function available({ days }: Service): Kpi {
   };
 }
 
-/** From when it was noticed until 95 % were back; one that is still down counts until now. */
+/** The longest outage, from its detection until 95 % of the agents were back. An ongoing outage counts until now. */
 function recovered({ outages, open, at }: Service, kind: 'cluster' | 'sector', minutes: number): Kpi {
   const [name, target] = [`${kind} back after an outage, longest`, `<= ${minutes} min`];
   const still = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);

@@ -1,6 +1,7 @@
 /**
- * Tracks whose code a host thread is running. Every promise, timer and socket that an agent's call creates inherits the call, so an
- * uncaught error or a blocked event loop can be traced to one agent.
+ * Tracks which agent's code a mesh host thread is running, since many agents share one thread and one user module. Every promise,
+ * timer and socket that an agent's call creates inherits the call, so an uncaught error or a blocked event loop can be traced to
+ * one agent.
  */
 import { createHook, executionAsyncResource } from 'node:async_hooks';
 
@@ -17,10 +18,13 @@ export type RunAs = <T>(origin: Origin | null, run: () => T) => T;
 const ORIGIN = Symbol('origin');
 type Resource = { [ORIGIN]?: Origin };
 
-/** Installs the tracking in this thread. `publish` is told whose code runs from now on. */
+/**
+ * Installs the tracking in this thread. `publish` is called whenever the running code changes owner, with null for the host's own
+ * code.
+ */
 export function trackOrigins(publish: (origin: Origin | null) => void): RunAs {
   const stack: (Origin | null)[] = [];
-  /** Outlasts its callback, because Node reports some errors after the callback has ended. */
+  /** The last origin entered. It is kept after its callback ends, because Node reports some errors only then. */
   let latest: Origin | null = null;
   const enter = (origin: Origin | null): void => {
     stack.push(origin);

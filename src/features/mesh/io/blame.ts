@@ -1,6 +1,10 @@
-/** Which agent blocks a host thread, and the texts that agents were quarantined for. */
+/**
+ * Identifies the agent that blocks a mesh host thread. The thread publishes the running agent in shared memory, and its parent
+ * samples that. A "poison" key pairs an agent with the message for which it was quarantined, so that the message is not replayed
+ * to it.
+ */
 
-/** Indexes into the numbers that a host thread shares with its parent. */
+/** Indexes into the array that a host thread shares with its parent. */
 export const PULSE = {
   /** Counts the thread's heartbeats. */
   beats: 0,
@@ -22,7 +26,10 @@ export function suspectIn(pulse: Int32Array): Suspect | null {
   return agent < 0 ? null : { agent, textHash: Atomics.load(pulse, PULSE.textHash) >>> 0 };
 }
 
-/** The agent in at least a quarter of the samples of a blocked thread. Many agents that are each a little slow name none. */
+/**
+ * Returns the most frequent agent in the samples of a blocked thread, if it has at least a quarter of them. Returns null if many
+ * agents are each a little slow.
+ */
 export function culpritOf(samples: readonly (Suspect | null)[]): Suspect | null {
   const byAgent = Map.groupBy(samples, (sample) => sample?.agent).values();
   const [most = []] = [...byAgent].toSorted((a, b) => b.length - a.length);

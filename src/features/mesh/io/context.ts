@@ -1,24 +1,27 @@
 /**
- * What an agent knows, in 32 bits: a hash over everything that it was told, in order. Two agents with one hash heard the same; one
- * that missed something shows it by its next answer. No proof of anything: for that there is the ledger.
+ * An agent's "context" in a mesh: a 32-bit hash chain over the broadcasts that it has received, in order. Equal contexts indicate
+ * the same history, so a missed broadcast shows up as a mismatch. The hash is not cryptographic; the ledger is the proof of what
+ * happened. This file also decodes the payloads of operations.
  */
 import type { Refusal } from './answers.ts';
 
-/** What a broadcast carries: a text, and the context that it builds on. Whoever has another one says so instead of going on. */
+/**
+ * The payload of a new broadcast: its text and the context that it builds on. An agent with another context reports a conflict.
+ */
 export interface ToldFirst {
   readonly text: string;
   readonly context: number;
 }
 
-/** The same for whoever missed these, in order. */
+/** The payload that replays missed broadcasts, in order. */
 export interface ToldAgain {
   readonly texts: readonly string[];
   readonly context: number;
-  /** So many before them are no longer kept: whoever knows nothing begins after those. */
+  /** The number of earlier broadcasts that are no longer kept. An agent with an empty context starts after them. */
   readonly left_out: number;
 }
 
-/** FNV-1a, 32 bits, over the old hash and the text. */
+/** Returns the context after one more broadcast: 32-bit FNV-1a over the old context and the text. */
 export function nextContext(context: number, text: string): number {
   let hash = 0x811c9dc5;
   const all = contextText(context) + text;
@@ -38,18 +41,18 @@ export function textOf(payload: unknown): string {
     : JSON.stringify(payload);
 }
 
-/** A broadcast as an agent takes it. */
+/** A decoded broadcast payload, new or replayed. */
 export interface Heard {
   readonly texts: readonly string[];
   readonly context: number;
-  /** What whoever heard it knows. */
+  /** The agent's context once it has processed the texts. */
   readonly after: number;
   readonly leftOut: number;
-  /** It missed them when all others heard them, or could not take them. */
+  /** True for a replay to an agent that missed the texts or failed to process them. */
   readonly isAgain: boolean;
 }
 
-/** null: this is none. */
+/** Decodes a broadcast payload. Returns null for any other payload. */
 export function heardIn(payload: unknown): Heard | null {
   if (typeof payload !== 'object' || payload === null || !('context' in payload)) return null;
   const told = payload as ToldFirst | ToldAgain;
@@ -78,7 +81,7 @@ export function fieldsOf(payload: unknown): { readonly text: string; readonly be
   };
 }
 
-/** A measurement of the path to an agent, which calls no user code. */
+/** Whether the payload only measures the latency to an agent, and so calls no user code. */
 export function isProbe(payload: unknown): boolean {
   return (payload as { readonly probe?: unknown } | null | undefined)?.probe === true;
 }

@@ -1,4 +1,7 @@
-/** Passes messages to the default export of a `work` module: broadcasts once and in order, anything else as it comes. */
+/**
+ * Passes a mesh agent's messages to the default export of the user's `work` module. Broadcasts are delivered once and in order,
+ * and other messages as they arrive. An agent's `context` is a hash of the broadcasts that it has received.
+ */
 import { encodeAnswer } from './answers.ts';
 import { fieldsOf, type Heard } from './context.ts';
 import { Given } from './given.ts';
@@ -13,14 +16,14 @@ export interface Delivery {
   readonly operation: string;
   readonly verb: string;
   readonly payload: unknown;
-  /** Set for a mesh-wide broadcast. */
+  /** The decoded broadcast if this is a mesh-wide one, otherwise null. */
   readonly told: Heard | null;
   readonly context: number;
   readonly at: number | null;
   readonly deadline: () => number;
-  /** Whether the agent was halted or restarted since. */
+  /** Whether the agent has been halted or restarted since the delivery began. */
   readonly isStopped: () => boolean;
-  /** The agent continues without a replayed text. */
+  /** Called when the replay of a text fails. The agent continues without it. */
   readonly onSkipped: (error: unknown, text: string, context: number) => void;
 }
 
@@ -81,7 +84,7 @@ export class Deliveries {
         encodeAnswer,
       );
     } catch (error) {
-      // Whatever a module throws in response to its signal is no conflict.
+      // An error that a module throws in response to its aborted signal is a cancellation, not a conflict.
       throw graceMs > 0 && signal.aborted && (error as Error).cause !== undefined ? signal.reason : error;
     }
   }

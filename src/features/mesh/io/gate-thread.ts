@@ -1,18 +1,24 @@
-/** Entry of the gate's thread: it never turns an event loop, it sleeps on a shared number until the next instant. */
+/**
+ * The entry point of the "gate" thread, which commits a mesh host's prepared agents at an operation's target time T (see
+ * `gate.ts`). For precise timing it uses no event loop: it sleeps in `Atomics.wait` on the shared counter `bell` until shortly
+ * before T, and then spins.
+ */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { commitParked, type Fired, type GateOrder, type GateStart } from './gate.ts';
 import { machineMs } from './machine-time.ts';
 
 const { port, bell, held, committing } = workerData as GateStart & { readonly port: MessagePort; readonly bell: Int32Array };
-// Reading this clock costs 30 ns and no object; both count nanoseconds of the machine since it started. Of many readings the largest:
-// a thread that is stopped between the two would fire late for ever.
+// The offset from `performance.now()` to machine time. That clock is used because a read takes 30 ns and allocates nothing. The
+// maximum of many samples is taken, since a thread that is preempted between the two reads would otherwise always fire late.
 const ahead = Math.max(...Array.from({ length: 16 }, () => machineMs() - performance.now()));
 const orders = new Map<number, GateOrder>();
-/** Awake before T, because to be woken takes up to some ms on a busy machine, and who runs already is not waiting: twice as early as it
- *  was late of late. A quiet machine has its cores to itself until then. */
+/**
+ * Bounds on how early the thread wakes before T, because waking can take milliseconds on a busy machine. The margin adapts to
+ * twice the recent wake-up delay, so a quiet machine spins very little.
+ */
 const [EARLY_MS_MIN, EARLY_MS_MAX] = [0.2, 2];
 let earlyMs = EARLY_MS_MAX;
-/** Tables of one operation: their instants differ by how the clock was read. */
+/** Orders this close together fire as one batch. Those of one operation differ slightly, depending on when the clock was read. */
 const TOGETHER_MS = 1;
 
 function fire(order: GateOrder): Fired {
@@ -24,7 +30,7 @@ function fire(order: GateOrder): Fired {
   return { id, lateUs };
 }
 
-port.postMessage(null); // awake
+port.postMessage(null); // signals that the thread is ready
 for (let isOpen = true; isOpen;) {
   const rung = Atomics.load(bell, 0);
   for (let heard = receiveMessageOnPort(port); heard !== undefined; heard = receiveMessageOnPort(port)) {
@@ -43,7 +49,7 @@ for (let isOpen = true; isOpen;) {
     const lateMs = performance.now() + ahead - wakeAt;
     earlyMs = Math.min(EARLY_MS_MAX, Math.max(EARLY_MS_MIN, 0.8 * earlyMs, 2 * lateMs));
   } else {
-    // First everybody commits, then it is said: whoever hears it may take this thread's core.
+    // Commit all due orders before reporting any, because the thread that receives a report may take this thread's core.
     const { at } = next;
     const due = [...orders.values()].filter((order) => order.at - at < TOGETHER_MS);
     for (const fired of due.map(fire)) {

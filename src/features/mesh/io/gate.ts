@@ -1,23 +1,25 @@
 /**
- * The gate of one host: at an instant T it commits everybody who is parked, whatever the host's own loop is busy with. A thread of
- * its own that sleeps on a shared number (p99 0.1 ms late on a quiet machine, where a timer of a busy loop is ms late), and writes
- * what its clock said into a column, agent by agent. Whoever is halted by then commits nothing: this is the last look before the effect.
- * Owns no decision: who is parked and what follows is the host's.
+ * The "gate" of a mesh host: a separate thread that commits all prepared ("parked") agents at an operation's target time, however
+ * busy the host's event loop is. It is 0.1 ms late at p99 on a quiet machine, where a timer on a busy loop is milliseconds late.
+ * It writes each agent's commit time to shared memory, and skips halted agents as the last halt check before the commit. The host
+ * decides which agents are parked and what follows.
  */
 import { extname } from 'node:path';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { compileCache } from '../../../runtime/embedded/compile-cache.ts';
 import { threadFlags } from '../../../runtime/embedded/thread-flags.ts';
 
-/** In the column of states. Every other value is left alone. */
+/** The row states that the gate acts on. It leaves all other values alone. */
 export const PARKED = 1;
 export const COMMITTED = 2;
 
-/** Agents that commit between two looks at the clock: less than a microsecond. */
+/** Agents committed between two reads of the clock. They take less than a microsecond. */
 const AT_ONCE = 32;
 
-/** Everybody who is parked and not halted commits, at what `off` says then; once, also where two threads do this. Answers how many did
- *  here. `held`: by agent. */
+/**
+ * Commits every parked row whose agent is not halted (`held`, by agent number), and records `off()` as its offset from the target
+ * time. Each row commits once, even if two threads call this. Returns the number of rows that this call committed.
+ */
 export function commitParked({ agent, state, offUs }: Columns, held: Uint8Array, off: () => number): number {
   let [committed, offNow] = [0, 0];
   for (let row = 0; row < state.length; row++) {
@@ -33,25 +35,28 @@ type Columns = Pick<GateOrder, 'agent' | 'state' | 'offUs'>;
 
 export interface GateOrder {
   readonly id: number;
-  /** On the machine's monotonic clock, ms. */
+  /** The target time in milliseconds on the machine's monotonic clock. */
   readonly at: number;
-  /** By row, in shared memory: who it is, and how it stands. */
+  /** Each row's agent number and state, in shared memory. */
   readonly agent: Uint32Array;
   readonly state: Uint8Array;
-  /** What the clock said when an agent committed, minus `at`, in microseconds. */
+  /** Each row's commit time minus `at`, in microseconds. */
   readonly offUs: Int32Array;
 }
 
 export interface Fired {
   readonly id: number;
-  /** How late the thread woke, before the first agent. */
+  /** How late the thread was when it began committing. */
   readonly lateUs: number;
 }
 
 export interface GateStart {
-  /** By agent: whoever is halted. */
+  /** By agent number: nonzero if the agent is halted. */
   readonly held: Uint8Array;
-  /** One number: commits that are under way, from before anybody's halt is looked at until their host knows of them. */
+  /**
+   * A shared counter of commits in progress. It covers the time from before the halt check until the host has processed the
+   * commit.
+   */
   readonly committing: Int32Array;
 }
 
@@ -59,7 +64,7 @@ export class Gate {
   readonly #bell = new Int32Array(new SharedArrayBuffer(4));
   readonly #port: MessagePort;
   readonly #worker: Worker;
-  /** Resolves when the thread is awake: an instant before that is missed by as much. */
+  /** Resolves when the thread is running. A target time before that is missed. */
   readonly ready: Promise<void>;
 
   constructor(start: GateStart, onFired: (fired: Fired) => void) {
@@ -82,7 +87,7 @@ export class Gate {
     port1.unref();
   }
 
-  /** Again with the same id: the instant was moved. */
+  /** Schedules a commit. Calling it again with the same id moves the target time. */
   arm(order: GateOrder): void {
     this.#tell(order);
   }

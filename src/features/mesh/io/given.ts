@@ -1,13 +1,14 @@
 /**
- * What the programs of agents were given: each text of a broadcast once in a life, in order, however often the agent is told. Nothing is
- * kept of an agent that has committed all it was given.
+ * Tracks which broadcasts each mesh agent's module has been called with, so that it gets each text once and in order until the
+ * agent restarts, however often the broadcast arrives. Progress is an agent's "context", a hash chain over the texts. An agent's
+ * entry is dropped once it has committed everything.
  */
 import { nextContext } from './context.ts';
 
 interface Life {
-  /** What it was given so far. */
+  /** The context after the texts delivered so far. */
   context: number;
-  /** Given now, or waiting for that. */
+  /** The number of deliveries that are running or queued. `end` settles when the last one does. */
   open: number;
   end: Promise<unknown>;
 }
@@ -15,8 +16,10 @@ interface Life {
 export class Given {
   readonly #lives = new Map<number, Life>();
 
-  /** Calls `program` for those of the texts after `before` that this agent was not given yet, one after another. Answers with the last
-   *  answer. A text at which it throws was not given, nor are those after it. */
+  /**
+   * Calls `program` in order for each of the texts that the agent has not been given yet, and resolves with the last answer.
+   * `before` is the context that the texts build on. If a call throws, that text and the later ones count as undelivered.
+   */
   give(
     agent: number,
     before: number,
@@ -30,7 +33,7 @@ export class Given {
       let context = before;
       const next = texts.map((text) => (context = nextContext(context, text)));
       const from = next.indexOf(life.context) + 1;
-      if (from === 0) life.context = before; // anything else that it was given came to nothing
+      if (from === 0) life.context = before; // anything else that it was given was never committed
       let answer: unknown;
       for (let at = from; at < texts.length; at++) {
         // oxlint-disable-next-line no-await-in-loop -- in their order
@@ -46,12 +49,12 @@ export class Given {
     return given;
   }
 
-  /** It knows what it was given: that is counted elsewhere from now on. */
+  /** Drops the agent's entry after a commit, unless a delivery is pending. The shared context column tracks it from then on. */
   committed(agent: number): void {
     if (this.#lives.get(agent)?.open === 0) this.#lives.delete(agent);
   }
 
-  /** It begins anew, and is given everything again. */
+  /** Drops the entry of a restarted agent, so that it is given everything again. */
   forget(agent: number): void {
     this.#lives.delete(agent);
   }

@@ -1,6 +1,7 @@
 /**
- * Entry of a thread that is a host of agents: their rows, its end of the bus, its gate, and a heartbeat for all of them once a
- * second. What its parent says beside the bus is for the machine only: faults on purpose, figures, the end.
+ * The entry point of a worker thread that hosts mesh agents. It connects their state (`AgentRows`) to the bus, starts the "gate"
+ * thread that commits them at an operation's target time, and sends the coordinator one heartbeat a second for all of them. The
+ * parent thread also has a direct port to it, for halts, statistics, fault injection and shutdown.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
@@ -30,33 +31,33 @@ export interface HostStart {
   readonly index: number;
   readonly admitted: Admitted;
   readonly socket: string;
-  /** The agents of this host, by number: heartbeats count them in this order. */
+  /** The numbers of this host's agents, in the order that heartbeats use. */
   readonly agents: Uint32Array;
-  /** Goes up with each thread that takes the place of one that died. */
+  /** Increases each time that the host's thread is restarted. */
   readonly incarnation: number;
   readonly columns: AgentColumns;
-  /** Shared; see `PULSE`. */
+  /** Counters shared with the parent; see `PULSE`. */
   readonly pulse: Int32Array;
-  /** Carries whole answers to the parent. They may be larger than a frame of the bus. */
+  /** Carries full answers to the parent, because they may be larger than a frame of the bus. */
   readonly answers: MessagePort;
   /** Broadcasts that are not replayed to an agent, by `poisonKey`. */
   readonly poison: ReadonlySet<string>;
-  /** Shared, by number, for the whole mesh; filled further when it grows. */
+  /** Each agent's class, shared by the whole mesh. More entries are filled in when it grows. */
   readonly classOf: Uint8Array;
   readonly work: WorkName;
-  /** Shared: host time minus machine time in ms, as the root has it. All threads of a machine have one clock. */
+  /** Host time minus machine time in milliseconds, maintained by the root in shared memory. All threads thus have one clock. */
   readonly ahead: Float64Array;
 }
 
-/** From the parent. */
+/** A message from the parent thread. `ask` is a request id that the reply repeats. */
 export type LocalOrder =
-  /** On purpose: what machines do by accident. */
+  /** Injects a failure. */
   | { readonly do: 'fail'; readonly how: 'exit' | 'hang' }
-  /** Some agents are halted now. */
+  /** Some agents have just been halted. */
   | { readonly do: 'halted' }
   | { readonly do: 'in-hand'; readonly ask: number; readonly max: number }
   | { readonly do: 'figures'; readonly ask: number }
-  /** So many single messages of agents here, as fast as it goes (0) or so many a second, for `withinMs` at most. */
+  /** For benchmarks: sends `count` single agent messages within `withinMs`. A `perSecond` of 0 means as fast as possible. */
   | {
       readonly do: 'traffic';
       readonly mix: Mix;
@@ -67,7 +68,7 @@ export type LocalOrder =
     }
   | { readonly do: 'close' };
 
-/** Since the last time that somebody asked. */
+/** Statistics since the previous request for them. */
 export interface HostFigures {
   readonly lagP99Ms: number;
   readonly gateLateP99Us: number;
@@ -80,36 +81,36 @@ export type LocalAnswer =
   | { readonly ready: ModuleShape | null }
   | { readonly fault: AgentFault }
   | { readonly ask: number; readonly inHand?: readonly InHand[]; readonly figures?: HostFigures }
-  /** Since the last time that there were any. */
+  /** The messages that could not be delivered since the previous such report. */
   | { readonly undelivered: readonly Undelivered[] };
 
 const HEARTBEAT_MS = 1_000;
 const SOON_MS = 5;
 const LAG_SAMPLE_MS = 5;
 const WAKE_LATE_KEPT = 0.7;
-/** Orders of a minute: a copy that comes after a new connection is not carried out twice. */
+/** Message ids remembered, about a minute's worth, so that a duplicate after a reconnect is not carried out twice. */
 const KNOWN_MAX = 65_536;
-/** Messages of one turn: a frame. */
+/** Benchmark messages sent per event loop turn, which fill one frame. */
 const AT_ONCE = 256;
 
 const start = workerData as HostStart;
 const port = parentPort!;
 const me = meshAddress(start.index);
 const now = (): number => machineMs() + start.ahead[0]!;
-schemaLibrary(); // now, and not with the first message
+schemaLibrary(); // load it now, so that the first message does not wait for it
 const { crypto } = await openCrypto();
 const work = await workOf(start.work, (agent) => start.classOf[agent]!, me);
 const ids = idSource(start.admitted.host, start.incarnation);
 const bornAt = now();
 const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
 lag.enable();
-/** Of the last beats only: a host that was busy once is not busy for ever. */
+/** The event loop lag since the last heartbeat only, so that a host that was busy once is not reported as busy forever. */
 const beatLag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
 beatLag.enable();
 let wakeLateUs = 0;
 let gateLate = new QuantileSketch(5, 32);
 let [sent, received, refused] = [0, 0, 0];
-/** By type and reason; told to the parent with the next beat. */
+/** Counts by type and reason, reported to the parent with the next heartbeat. */
 const undelivered = new Map<string, Undelivered>();
 
 const spoke = new SocketSpoke({
@@ -131,14 +132,14 @@ const committing = start.pulse.subarray(PULSE.committing);
 const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   gateLate.add(Math.max(0, fired.lateUs));
   rows.fired(fired.id);
-  beatSoon(); // what agents know now: whoever is healed next gets it
+  beatSoon(); // publish the new contexts promptly, since restarted agents are restored from them
 });
 const shared = {
   columns: start.columns,
   now,
   say({ contract, to, data }: Said): void {
     say(contract as Contract<typeof data>, to, data, 1);
-    // No gate fires for these commits, so the new contexts are announced from here.
+    // No gate fires for these commits, so the agents' new contexts (hashes of their broadcasts) are announced from here.
     if (module !== null && contract === mesh.CommittedEvent) beatSoon();
   },
   onAnswers: (batch: AnswerBatch): void => start.answers.postMessage(batch),
@@ -174,7 +175,7 @@ function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; reado
   return { calls, deliveries: new Deliveries(program, calls, now, (agent, hash) => poison.has(poisonKey(agent, hash))) };
 }
 
-/** The matching agents commit nothing that they have been told so far, and their signals are aborted. */
+/** Discards the pending work of the matching agents, and aborts their signals. */
 function stop(matches: (agent: number) => boolean, why: string): void {
   rows.drop(matches);
   module?.calls.cancel(({ agent, isCleanup }) => matches(agent) && isCleanup !== true, why);
@@ -188,7 +189,7 @@ function isNew({ id, time, ttl }: Envelope): boolean {
   return known.add(place[0]!, place[1]!, time + ttl, Math.floor(now())) === 'added';
 }
 
-/** By coordinator: its last beat, and when that came. */
+/** By coordinator: the timestamp of its last heartbeat (`at`), and when that arrived (`heard`). */
 const beats = new Map<string, { readonly at: number; readonly heard: number }>();
 let coordinators = 0;
 function take(envelope: Envelope): void {
@@ -198,7 +199,7 @@ function take(envelope: Envelope): void {
   if (time + ttl < now() || !isNew(envelope)) return;
   switch (envelope.type) {
     case mesh.PrepareIntent.type:
-      // Said to the thread before this one, which may have died of it: its agents are silent, and standbys are told.
+      // Drop a message sent before this thread started, because it may have crashed the previous one. Standbys take over.
       if ((data as mesh.Prepare).sent < bornAt) return;
       if (!mesh.PrepareIntent.check(data)) refused += 1;
       else if (twoPhase !== null && TwoPhase.takes(data)) twoPhase.prepare(data, hostPart(source), now());
@@ -223,7 +224,7 @@ function take(envelope: Envelope): void {
     case mesh.BeatState.type:
       if (!mesh.BeatState.check(data)) return;
       beats.set(hostPart(source), { at: data.at, heard: Math.floor(now()) });
-      if (beats.size > coordinators) heartbeat(); // it does not know yet that anybody is here
+      if (beats.size > coordinators) heartbeat(); // a new coordinator has not seen this host yet
       coordinators = beats.size;
       return;
     case mesh.AdoptIntent.type:
@@ -233,7 +234,7 @@ function take(envelope: Envelope): void {
       heartbeat();
       return;
     case between.Ack.type:
-      return; // nothing here waits for it
+      return; // this thread sends nothing that needs an acknowledgement
     default:
       refused += 1;
   }
@@ -244,22 +245,22 @@ function restore(request: mesh.Restore): void {
   stop((agent) => restarted.has(agent), 'the agent was restarted');
 }
 
-/** A durable message stays in its sender's outbox until it hears this. */
+/** Acknowledges a durable message, which stays in its sender's outbox until then. */
 function acknowledge({ type, id, source }: Envelope): void {
   if (type === mesh.RestoreIntent.type || type === mesh.AdoptIntent.type)
     say(between.Ack, hostPart(source), { acks: [{ id, refusal: null, result: null }] }, 0);
 }
 
-/** `host:realm/host/room` without the room. */
+/** Strips the actor's name from an address of the form `host:<realm>/<host>/<actor>`. */
 function hostPart(source: string): string {
   return source.split('/', 2).join('/');
 }
 
-let sequence = Math.floor(now()); // grows over restarts
+let sequence = Math.floor(now()); // keeps the sequence increasing across restarts
 let toldDepth = new Uint16Array(0);
 let toldContext = new Uint32Array(0);
 
-/** After something that others want to know before the next second, until all of it is said. */
+/** True while an early heartbeat is scheduled. Early heartbeats repeat until all changes are reported. */
 let isBeatSoon = false;
 function beatSoon(): void {
   if (isBeatSoon) return;
@@ -270,13 +271,13 @@ function beatSoon(): void {
   }, SOON_MS);
 }
 
-/** Once a second, for all agents here: who is alive, and the rows that changed. True: there are more of them than one message takes. */
+/** Sends each coordinator a bitmap of the live agents and the rows that changed. Returns true if more changes remain than fit. */
 function heartbeat(): boolean {
   const { agents, alive: isAlive, depth, context } = rows;
   const alive = new Uint8Array(Math.ceil(agents.length / 8));
   const changed = { index: [] as number[], depth: [] as number[], age_ms: [] as number[], context: [] as number[] };
   if (toldDepth.length !== agents.length) {
-    toldDepth = new Uint16Array(agents.length).fill(0xffff); // all of them are news
+    toldDepth = new Uint16Array(agents.length).fill(0xffff); // forces every agent into the heartbeat
     toldContext = new Uint32Array(agents.length);
   }
   for (let i = 0; i < agents.length; i++) {

@@ -1,4 +1,4 @@
-/** The worker threads that hold the agents of a mesh. */
+/** The exports of the mesh's I/O layer: the worker threads that run its agents, and the types of the user's `work` module. */
 export { meshHostName, MESH_REALM, meshAddress } from './membership.ts';
 export { nextContext, type ToldAgain, contextText } from './context.ts';
 export type { InHand } from './module-calls.ts';

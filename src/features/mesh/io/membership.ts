@@ -1,6 +1,6 @@
 /**
- * Who belongs to a live mesh: its root and the hosts of its agents, each with a key of its own, all let in by an authority that
- * lives as long as the mesh does and is never written down. A thread gets its own seed and the public records, nothing else.
+ * Creates the identities of a numbered mesh's root and of the threads that host its agents. Each has its own key, certified by a
+ * temporary authority that is never stored. A thread gets only its own key seed and the public membership records.
  */
 import { randomBytes } from 'node:crypto';
 import { host as between, mesh } from '../../../core/contracts/index.ts';
@@ -18,9 +18,9 @@ import type { SocketIdentity } from '../../../runtime/embedded/bus/socket-link.t
 export const MESH_REALM = 'mesh';
 const DAY = 24 * 60 * 60 * 1000;
 
-/** What one member is told at its start. Structured-cloneable. */
+/** The credentials that one host gets at start-up. They can be passed to a worker thread. */
 export interface Admitted {
-  /** 12 hexadecimal digits. */
+  /** The host id: 12 hexadecimal digits. */
   readonly host: string;
   readonly seed: Uint8Array;
   readonly authority: { readonly name: string; readonly publicKey: Uint8Array };
@@ -28,7 +28,7 @@ export interface Admitted {
   readonly at: number;
 }
 
-/** Host 0 is the root. In a frame the name of zeros is whoever reads it, so nobody has it. */
+/** Returns the id of a host; index 0 is the root. Ids start at 1, because in a frame the all-zero id means the receiver. */
 export function meshHostName(index: number): string {
   return (index + 1).toString(16).padStart(12, '0');
 }
@@ -37,7 +37,7 @@ export function meshAddress(index: number): string {
   return `host:${MESH_REALM}/${meshHostName(index)}`;
 }
 
-/** Admissions for hosts 0 to `hosts`. A mesh that is up for longer than its keys live is started anew: a month. */
+/** Creates credentials for hosts 0 to `hosts`. They are valid for 30 days, after which the mesh must be restarted. */
 export function admitAll(hosts: number, crypto: Crypto, now: number): readonly Admitted[] {
   const name = `operator:${MESH_REALM}/root`;
   const authority = new KeyChain(randomBytes(32), crypto).key(name, 0);

@@ -1,4 +1,7 @@
-/** Runs the functions of a `work` module: counts them for halts, enforces their time limits and attributes their errors. */
+/**
+ * Runs the functions of the user's `work` module on behalf of mesh agents. It counts the running calls so that a halt can wait
+ * for them, enforces their time limits, and attributes their errors to the right agent.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
 import { excerptOf } from './answers.ts';
@@ -63,7 +66,7 @@ interface Running {
 export class ModuleCalls {
   readonly #options: CallsOptions;
   readonly #running = new Map<Origin, Running>();
-  /** The last text and its hash: most calls in a row share one. */
+  /** A cache of the last text and its hash, since consecutive calls usually share a text. */
   #hashed = { text: '', hash: nextContext(0, '') };
   #isSweeping = false;
 
@@ -71,7 +74,7 @@ export class ModuleCalls {
     this.#options = options;
   }
 
-  /** Calls `program` now. `convert` may run user code too, such as getters. */
+  /** Calls `program` now. `convert` runs as part of the call, because it may run user code too, such as getters. */
   run<T>(
     request: CallRequest,
     program: (waitingOn: (what: string) => void) => unknown,
@@ -102,7 +105,7 @@ export class ModuleCalls {
       try {
         return convert(await program(waitingOn));
       } catch (error) {
-        // Reading the message may run user code, so it happens on the agent's account.
+        // Reading the message may run user code, so do it while the call is still attributed to the agent.
         throw new Error(messageOf(error), { cause: error });
       }
     }).then(
@@ -119,12 +122,12 @@ export class ModuleCalls {
     for (const running of this.#running.values()) if (matches(running.request)) this.#cancel(running, reason);
   }
 
-  /** Aborts a signal. Its listeners are the agent's code. */
+  /** Aborts a call's signal. Its listeners are the agent's code, so they are attributed to the agent. */
   abort(request: CallRequest, reason: Cancelled): void {
     this.#options.runAs(this.#originOf(request), () => request.controller.abort(reason));
   }
 
-  /** The longest-running calls first. */
+  /** Returns the running calls, longest-running first. */
   inHand(max: number): readonly InHand[] {
     const now = this.#options.now();
     return [...this.#running.values()].slice(0, max).map(({ request: { agent, operation, text }, waitingOn, since }) => ({
@@ -154,7 +157,7 @@ export class ModuleCalls {
           running.abandon(new Error(why));
           this.abort(running.request, new Cancelled(why));
         } else if (!isReported) {
-          isReported = true; // an interval keeps throwing
+          isReported = true; // report only once, since an interval may keep throwing
           this.#options.onFault({ agent, why, textHash: origin.textHash });
         }
       },

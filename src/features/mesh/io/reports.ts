@@ -1,11 +1,14 @@
-/** What a host reports to its coordinator about an operation. */
+/**
+ * The reports that a mesh host sends to its coordinator about an operation (prepared, committed, conflicts), and their batch
+ * sizes.
+ */
 import { mesh } from '../../../core/contracts/index.ts';
 
 /** Reports are collected for this long. */
 export const TICK_MS = 10;
-/** Rows of one report, which take the coordinator half a millisecond. */
+/** The most rows in one report. The coordinator processes this many in half a millisecond. */
 export const REPORTED_AT_ONCE = 1_024;
-/** Conflicts of one report. With the longest texts they still fit into a frame. */
+/** The most conflicts in one report. Even with the longest texts they fit into a frame. */
 const CONFLICTS_AT_ONCE = 64;
 
 export type Said =
@@ -25,7 +28,7 @@ export function chunks<T>(items: readonly T[], size: number): T[][] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size));
 }
 
-/** Expands runs of agent numbers: `first, count, first, count`. */
+/** Decodes run-length encoded agent numbers: `first, count, first, count, ...`. */
 export function agentsOf(runs: readonly number[]): Uint32Array {
   let count = 0;
   for (let i = 1; i < runs.length; i += 2) count += runs[i]!;

@@ -1,18 +1,19 @@
 /**
- * What agents on machines of their own would say one by one, for measurements: on one machine all agents of a host speak in columns,
- * so there is no such traffic. Owns the kinds of messages and their shares; who sends and who takes them is others'.
+ * Synthetic traffic for mesh benchmarks: the individual messages that agents on separate machines would send. A local mesh has no
+ * such traffic, because each host batches the reports of its agents. This file defines the message mixes, and the `Sink` that
+ * counts what arrives.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Contract, Envelope, Refusal } from '../../../core/protocol/index.ts';
 
 interface Kind {
   readonly contract: Contract;
-  /** `number` of the message, dense number of the agent, host time in ms. */
+  /** Builds a message's data from its sequence number, the agent's number and the host time in milliseconds. */
   readonly data: (number: number, agent: number, now: number) => unknown;
 }
 
 const nameOf = (agent: number): string => `agent:mesh/${agent}`;
-/** What is said is checked by the compiler against its own contract. */
+/** Lets the compiler check a message builder against its contract. */
 function kind<T>(contract: Contract<T>, data: (number: number, agent: number, now: number) => T): Kind {
   return { contract, data };
 }
@@ -52,7 +53,7 @@ const heartbeat = kind(mesh.HeartbeatState, (_, agent, now) => ({
   },
 }));
 
-/** Of one cluster: 30 leads in a few buckets. */
+/** The summary of one cluster, with the latencies of its 30 agents in a few sketch buckets. */
 const summary = kind(mesh.RegionStateReport, (number, agent, now) => ({
   coordinator: agent,
   sequence: number,
@@ -77,14 +78,16 @@ const summary = kind(mesh.RegionStateReport, (number, agent, now) => ({
 export type Mix = 'answers' | 'steady' | 'burst';
 const MIXES: Readonly<Record<Mix, readonly (readonly [Kind, share: number])[]>> = {
   answers: [[answer, 1]],
-  /** One second of 30,000 agents: a heartbeat of each every 5 s, ten tasks in each cluster and one from each sector, a summary of each
-   *  cluster and sector every 5 s. */
+  /**
+   * One second of traffic from 30,000 agents: a heartbeat from each every 5 s, ten tasks per cluster and one per sector, and a
+   * summary of each cluster and sector every 5 s.
+   */
   steady: [
     [heartbeat, 6_000],
     [task, 10_100],
     [summary, 220],
   ],
-  /** Everybody is told something, answers, and says how it is. */
+  /** Every agent gets a task, answers it, and sends a heartbeat. */
   burst: [
     [task, 1],
     [answer, 1],
@@ -92,7 +95,7 @@ const MIXES: Readonly<Record<Mix, readonly (readonly [Kind, share: number])[]>> 
   ],
 };
 
-/** The kinds of a mix, one message after another: in their shares all the time, never one kind after the other. */
+/** Yields the message kinds of a mix endlessly, evenly interleaved by their shares (smooth weighted round-robin). */
 export function* kindsOf(mix: Mix): Generator<Kind, never> {
   const kinds = MIXES[mix];
   const all = kinds.reduce((sum, [, share]) => sum + share, 0);
@@ -105,32 +108,34 @@ export function* kindsOf(mix: Mix): Generator<Kind, never> {
   }
 }
 
-/** Messages that did not reach anybody, by type and reason; `detail` is that of the first. */
+/** A count of undeliverable messages with one type and reason. `detail` is that of the first. */
 export interface Undelivered extends Refusal {
   readonly type: string;
   readonly count: number;
 }
 
-/** Adds to those of the same type and reason. */
+/** Adds `next` to the count for its type and reason. */
 export function addTo(all: Map<string, Undelivered>, next: Undelivered): void {
   const key = `${next.type} ${next.reason}`;
   const known = all.get(key);
   all.set(key, known === undefined ? next : { ...known, count: known.count + next.count });
 }
 
-/** What came of so many messages. What is missing in both figures was neither taken nor refused in time. */
+/** The result of a measurement. A message that is in neither `taken` nor `refused` did not arrive in time. */
 export interface Traffic {
   readonly taken: number;
   readonly perSecond: number;
   readonly refused: readonly Undelivered[];
 }
 
-/** Where what agents say of themselves is handled; answers whether there was a place for it, and then what came of it. */
+/** Delivers a message to an actor. Returns a rejection if it was not accepted; otherwise `done` is called with the outcome. */
 export type TrafficRoom = (envelope: Envelope, done: (refusal: Refusal | null) => void) => Refusal | null;
 const OF_AGENTS = new Set([heartbeat, answer].map(({ contract }) => contract.type));
 
-/** Takes messages and asks of each whether it keeps its contract. With a room, what agents say of themselves is taken once it was handled
- *  there. `all` resolves when so many were taken or refused. */
+/**
+ * Receives benchmark messages and validates each against its contract. If an actor is given, heartbeats and answers are delivered
+ * to it and count only once it has handled them. `all` resolves when `count` messages have been accepted or rejected.
+ */
 export class Sink {
   readonly all: Promise<void>;
   #done: () => void = () => {};
@@ -148,7 +153,7 @@ export class Sink {
     this.all = new Promise((resolve) => (this.#done = resolve));
   }
 
-  /** False: the room is full, and this one has to come again. */
+  /** Returns false if the actor's inbox is full, in which case the message must be delivered again. */
   take(envelope: Envelope): boolean {
     this.#beganMs ||= performance.now();
     const { type } = envelope;

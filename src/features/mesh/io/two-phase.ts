@@ -1,6 +1,7 @@
 /**
- * Broadcasts and tasks on a module with `prepare`, `commit` and `abort`. An agent commits at T only if it is prepared and the
- * decision has arrived by then. Every `prepare` that returns is followed by either `commit` or `abort`, once.
+ * Runs broadcasts and tasks for the agents of one mesh host whose user module exports `prepare`, `commit` and `abort`. An agent
+ * commits at the target time T only if it is prepared and the coordinator's decision has arrived by then. Every `prepare` that
+ * returns is followed by either `commit` or `abort`, once.
  *
  *   preparing ─▶ prepared ─▶ ending (in commit or abort) ─▶ committed | failed | aborted | missed
  *       └─▶ refused (prepare threw) | missed
@@ -18,7 +19,7 @@ import type { AgentActions, AgentCall } from './work.ts';
 export const ENDING_MS_MAX = 10_000;
 /** How long a cancelled `prepare` is awaited, so that `abort` can release its result. */
 const PREPARE_GRACE_MS = 60_000;
-/** How long the outcomes of a finished operation are kept for recounts. */
+/** How long the outcomes of a finished operation are kept, so that they can be resent. */
 const KEPT_MS = 10_000;
 /** The event loop gets a turn after this long. */
 const SLICE_MS = 1;
@@ -43,10 +44,11 @@ interface Part extends CallRequest {
   readonly forwardUs: number;
   state: 'preparing' | 'prepared' | 'ending' | Outcome;
   prepared: unknown;
-  /** When `commit` was called, after T. */
+  /** When `commit` was called, in microseconds after T. */
   offUs: number;
 }
 
+/** One operation on this host. `told` is its decoded payload if it is a mesh-wide broadcast. */
 interface Action {
   readonly order: mesh.Prepare;
   readonly to: string;
@@ -57,9 +59,9 @@ interface Action {
   hasT: boolean;
   /** `closed`: T has passed or the operation was aborted. */
   stage: 'undecided' | 'decided' | 'closed';
-  /** Parts without an outcome. */
+  /** The number of parts without an outcome. */
   open: number;
-  /** Not reported yet. */
+  /** Prepared parts, ended parts and conflicts that have not been reported yet. */
   ready: { readonly part: Part; readonly waitUs: number; readonly serviceUs: number }[];
   ended: { readonly part: Part; readonly answer: string }[];
   conflicts: mesh.Conflict[];
@@ -78,7 +80,7 @@ export class TwoPhase {
     this.#options = options;
   }
 
-  /** Questions and replayed broadcasts are no actions: they go to the default export. */
+  /** Whether this class handles the operation. Questions and replayed broadcasts go to the module's default export instead. */
   static takes({ verb, payload }: mesh.Prepare): boolean {
     return verb !== 'observe' && !(verb === 'sync' && heardIn(payload)?.isAgain === true);
   }
@@ -113,7 +115,7 @@ export class TwoPhase {
     this.#arm(action);
   }
 
-  /** Reports known outcomes again, and names the agents that this host was never told about. */
+  /** Resends the known outcomes, and lists the agents for which this host never received the operation. */
   recount({ operation, owners }: mesh.Recount): void {
     const action = this.#actions.get(operation)!;
     this.#report(action);
@@ -121,7 +123,7 @@ export class TwoPhase {
     this.#sayOutcomes(action, parts, { nothing: owners.filter((agent) => !action.parts.has(agent)) });
   }
 
-  /** The matching agents commit nothing that they have been told so far. */
+  /** Withdraws the matching agents from all operations in progress. */
   drop(matches: (agent: number) => boolean, why: string): void {
     const reason = new Cancelled(why);
     for (const { parts } of this.#actions.values())
@@ -154,7 +156,7 @@ export class TwoPhase {
 
   #arm(action: Action): void {
     const { later, now } = this.#options;
-    const { operation } = action.order; // a far timer must not keep the parts alive
+    const { operation } = action.order; // capture only the id, so that a distant timer does not keep the parts in memory
     later(() => this.#onTime(operation), Math.max(0, Math.ceil(this.#closesAt(action) - now())));
   }
 

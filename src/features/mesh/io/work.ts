@@ -1,8 +1,13 @@
-/** What the agents of a mesh do when they are asked: nothing, wait as long as their class usually takes, or call a user's module. */
+/**
+ * What the agents of a mesh do for an operation: nothing, wait as long as their latency class usually takes, or call a user's
+ * module. This file defines the API of such a `work` module and loads it.
+ */
 import { pathToFileURL } from 'node:url';
 import { naturalExp, seededRandom } from '../../../core/kernel/index.ts';
 
-/** `none`: ready at once. `pace`: a timer as long as the class usually takes, and no work. Else the path of a module. */
+/**
+ * `none`: agents are ready at once. `pace`: they only wait for their class's usual time. Any other value is the path of a module.
+ */
 export type WorkName = 'none' | 'pace' | (string & {});
 
 /** The first argument of every function of a `work` module. */
@@ -71,18 +76,18 @@ export interface ModuleShape {
 }
 
 export interface Work {
-  /** How long this agent takes now, in ms; 0: at once. */
+  /** Returns how long the agent's simulated work takes in milliseconds, or 0 for none. */
   ms(agent: number, weight: number): number;
   readonly call: AgentProgram | null;
   readonly actions?: AgentActions;
   readonly shape?: ModuleShape;
 }
 
-/** Of A to F, ms: the middle of what the class is said to take, and how far two thirds are from it, as a logarithm. */
+/** The log-normal work time of classes A to F: the median in milliseconds, and the standard deviation of its logarithm. */
 const PACE_MS: readonly number[] = [12, 90, 180, 320, 240, 2_000];
 const PACE_SPREAD: readonly number[] = [0.25, 0.3, 0.3, 0.3, 0.5, 0.5];
 
-/** What is expected of each class before anybody measured it, ms; null: nobody knows what the program of a user takes. */
+/** Returns the expected work time of each class in milliseconds, or null for a user's module, whose time is unknown. */
 export function usualMs(name: WorkName): readonly number[] | null {
   return name === 'none' ? PACE_MS.map(() => 1) : name === 'pace' ? PACE_MS : null;
 }
@@ -91,7 +96,7 @@ export async function workOf(name: WorkName, classOf: (agent: number) => number,
   if (name === 'none') return { ms: () => 0, call: null };
   if (name === 'pace') {
     const random = seededRandom(seed);
-    // A sum of four draws is close enough to a bell.
+    // A sum of four uniform draws approximates a standard normal distribution.
     const bell = (): number => (random.unit() + random.unit() + random.unit() + random.unit() - 2) * 1.73;
     return {
       ms: (agent, weight) => {
