@@ -1,4 +1,7 @@
-/** The public API of a mesh running in this process. The work is done by the units in `live/`. */
+/**
+ * The public API of a mesh running in this process: thousands of numbered agents in worker threads, grouped into clusters and
+ * sectors, that commit operations at a common target time. It validates arguments and delegates to the modules in `live/`.
+ */
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mesh } from '../../core/contracts/index.ts';
@@ -58,7 +61,7 @@ const MOMENTS_MAX = 6;
 const MEASURED = 5;
 const ROUNDS_MAX = 1_000_000;
 
-/** `openMesh` without the command socket. */
+/** Starts a mesh like `openMesh`, but without the command socket. */
 export async function startLiveMesh(options: MeshOptions = {}): Promise<LiveMesh> {
   checkMeshOptions(options);
   let live: LiveMesh | null = null;
@@ -309,7 +312,7 @@ export class LiveMesh {
     return this.#parts.places.topology.agents;
   }
 
-  /** The current state of every agent. */
+  /** Returns a snapshot of every agent's current state. */
   moment(name = 'now'): Moment {
     const { topology } = this.#parts.places;
     const { sectors, agentsPerCluster } = topology.shape;
@@ -322,7 +325,7 @@ export class LiveMesh {
     return momentOf(name, this.picture.bytes(), places);
   }
 
-  /** Like `moment`, and keeps it for the report (the last six). */
+  /** Takes a snapshot like `moment`, and keeps it for the report. The last six are kept. */
   remember(name: string): Moment {
     const moment = this.moment(name);
     this.#moments.push(moment);
@@ -401,7 +404,7 @@ export class LiveMesh {
     return rounds;
   }
 
-  /** By agent: 1 if one of the targets covers it. */
+  /** Returns a mask by agent number, with 1 for each agent that one of the targets covers. */
   frozenOf(targets: readonly string[]): Uint8Array {
     checkArgument('mesh.frozenOf', 'targets', targets, is.listOf(is.string));
     return coverageOf(this.#parts.places, targets);

@@ -1,7 +1,9 @@
 /**
- * What the mesh looks like to people, shown from the messages that pass its root: the state and the impedance of every agent, who
- * was told when, and when who committed. Everything in it was measured. Owns no decision and is asked by none; it is fed by
- * `Observed`, which hands the room's inputs and sends on unchanged.
+ * Monitoring data for a running mesh, derived from the messages that pass through its root: each agent's state and impedance
+ * (time to be ready), and for recent operations when agents were instructed ("told"), were ready and committed. T is an
+ * operation's target time. All values are measured, and the mesh's actor does not use them for decisions.
+ *
+ * `Observed` wraps the mesh's actor and feeds its traffic to a `Picture` without changing it.
  */
 import { mesh } from '../../core/contracts/index.ts';
 import { fromBase64 } from '../../core/kernel/index.ts';
@@ -12,29 +14,30 @@ import { QuantileSketch } from '../../core/structures/index.ts';
 import type { OperationEntry } from './kpis.ts';
 import type { RootCost } from './root-cost.ts';
 
-/** As one byte holds it: the lowest three bits; impedance in the other five, a step for each 22 %, from 1 ms. */
+/** The agent states. `Picture.bytes` stores the index in the low three bits of a byte, and the impedance in the high five. */
 export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
 const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
-/** Of the logarithm of an impedance: 31 steps up to 0.5 s and beyond. */
+/** The step of that impedance encoding in natural logarithms: 22 % per step, from 1 ms to 0.5 s and above in 31 steps. */
 const STEP = 0.2;
 const HUMAN = 5;
 const CLASSES = 6;
-/** Operations whose picture is kept. */
+/** The number of recent operations that are kept. */
 const KEPT = 32;
-/** Agents of a class that are shown one by one in the formation. */
+/** The most agents per class that are plotted individually in an operation's timeline. */
 const DOTS = 48;
 const AGENTS_NAMED = 1_024;
-/** Clusters named in the entry of an operation. */
+/** The most clusters listed in an operation's ledger entry. */
 const SHORT_MAX = 1_000;
-/** More of them at once have one cause, and it is not theirs. */
+/** The most late agents listed in that entry. More than this have a common cause, so none is listed. */
 const MISSED_MAX = 256;
-/** Of the arrival: half a millisecond, from 10 ms before T to 50 ms after it; the last one is everything later. */
+/** The histogram of commit times: 0.5 ms bins from 10 ms before T to 50 ms after it. The last bin holds everything later. */
 export const ARRIVAL = { fromMs: -10, toMs: 50, stepMs: 0.5 } as const;
 const BINS = (ARRIVAL.toMs - ARRIVAL.fromMs) / ARRIVAL.stepMs + 1;
 
+/** One sampled agent in an operation's timeline. */
 export interface Dot {
   readonly agent: number;
-  /** Before T, ms. */
+  /** When it was instructed, in milliseconds before T. `readyMs` is when it was ready. */
   readonly toldMs: number;
   readonly readyMs: number | null;
 }
@@ -43,7 +46,7 @@ export interface ClassPicture {
   readonly agentClass: number;
   readonly told: number;
   readonly ready: number;
-  /** Between being told and being ready, ms. */
+  /** The time from being instructed to being ready, in milliseconds. */
   readonly tookMs: { readonly p50: number; readonly p95: number } | null;
   readonly dots: readonly Dot[];
 }
@@ -57,13 +60,13 @@ export interface OperationPicture {
   readonly windowMs: number;
   /** False without a target time: `target` is then the start, and `windowMs` the time limit. */
   readonly timed?: boolean;
-  /** Also who was frozen, late or gone; until the result is there those who were told. */
+  /** The invited agents, including frozen, late and lost ones. Until the result is known, it equals `told`. */
   readonly invited: number;
-  /** Messages to hosts and their agents; one more for each standby. */
+  /** The number of instructions sent to agents, including one more for each standby. */
   readonly told: number;
   readonly prepared: number;
   readonly committed: number;
-  /** Who committed; of many the first. */
+  /** The agents that committed, up to the first `AGENTS_NAMED`. */
   readonly agents: readonly number[];
   readonly inWindow: number;
   readonly conflicts: number;
@@ -72,33 +75,38 @@ export interface OperationPicture {
   readonly classes: readonly ClassPicture[];
 }
 
-/** Counted while it runs: 30,000 commits are looked at once each and nothing is sorted in the end. */
+/**
+ * The running totals of an operation. They are updated incrementally, so that each commit is visited once and nothing needs
+ * sorting.
+ */
 interface Drawn extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offUs' | 'classes' | 'target' | 'invited'> {
   invited: number | null;
   target: number;
   told: number;
   prepared: number;
-  /** Agents whose slot met one: an agent and its standby are one. */
+  /** The invited agents that had a conflict. A standby counts as the agent that it replaces. */
   readonly conflicts: Set<number>;
   inWindow: number;
   readonly arrival: number[];
   readonly agents: number[];
-  /** Microseconds after T; between being told and being ready, by class. */
+  /** Commit offsets from T in microseconds. `tookUs` has the times to be ready, and `toldOf` the instructions sent, by class. */
   readonly offUs: QuantileSketch;
   readonly tookUs: readonly QuantileSketch[];
   readonly toldOf: number[];
   readonly dots: Map<number, { agentClass: number; told: number; ready: number | null }>;
-  /** By agent: told, and how somebody committed its slot; an agent and its standby are one. */
+  /**
+   * By invited agent: 0, instructed, or committed outside or inside the window. A standby counts as the agent that it replaces.
+   */
   readonly slots: Uint8Array;
-  /** Of all who are prepared, ms until T. */
+  /** The total time that prepared agents wait for T, in milliseconds. */
   heldMs: number;
-  /** `target` is only a deadline so far. */
+  /** True while `target` is only a deadline, because T has not been chosen yet. */
   isOpen: boolean;
 }
 
 const [TOLD, OUTSIDE, INSIDE] = [1, 2, 3];
 
-/** Up to 18 minutes, within 0.8 %. */
+/** Creates a sketch of durations in microseconds, up to 18 minutes and accurate to 0.8 %. */
 const microseconds = (): QuantileSketch => new QuantileSketch(6, 30);
 
 export class Picture {
@@ -106,12 +114,12 @@ export class Picture {
   impedanceMs: Float32Array;
   readonly #places: Places;
   readonly #operations = new Map<string, Drawn>();
-  /** By agent; set by whoever froze. */
+  /** By agent: 1 if it is frozen. `LiveMesh` sets this after a freeze or thaw. */
   frozen: Uint8Array = new Uint8Array(0);
-  /** Acknowledgements of agents, and messages that carried them. */
+  /** The number of agent acknowledgements. `messages` counts all messages that the root received. */
   acknowledged = 0;
   messages = 0;
-  /** Somebody who was gone, began anew, or was slow with what all are to know can hear what comes next. */
+  /** Called when an agent has come back, or committed a broadcast late, so that missed broadcasts can be replayed. */
   onBack: () => void = () => {};
 
   constructor(places: Places) {
@@ -140,7 +148,7 @@ export class Picture {
     return this.state[agent] === LOST;
   }
 
-  /** State and impedance of each agent in one byte. */
+  /** Returns each agent's state and impedance, packed into one byte. */
   bytes(): Uint8Array {
     return this.state.map((state, agent) => {
       const shown = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
@@ -187,7 +195,7 @@ export class Picture {
     else if (type === mesh.RestoredEvent.type) this.#restored((data as mesh.Restored).agents);
   }
 
-  /** Whoever begins anew is not there until its host says so after that. */
+  /** A restarted agent counts as lost until its host's next heartbeat reports it alive. */
   #restored(agents: readonly number[]): void {
     for (const agent of agents) this.state[agent] = LOST;
   }
@@ -240,7 +248,7 @@ export class Picture {
         if (shown.slots[agent] === 0) shown.slots[agent] = TOLD;
         const agentClass = classOf[agent]!;
         const told = (shown.toldOf[agentClass]! += 1);
-        // Spread over the class: its agents are numbered one after another.
+        // Sample every 199th agent, to spread the plotted ones over the class.
         if (told % 199 === 1 && told / 199 < DOTS) shown.dots.set(agent, { agentClass, told: sent, ready: null });
       }
   }
@@ -293,12 +301,15 @@ export class Picture {
       shown.inWindow += 1;
       shown.slots[owner] = INSIDE;
     }
-    const isLate = shown.invited !== null || off.some((each) => each > 1_000 * shown.windowMs); // after the result, or the window
+    // After the result or outside the window.
+    const isLate = shown.invited !== null || off.some((each) => each > 1_000 * shown.windowMs);
     if (shown.verb === 'sync' && isLate) this.onBack();
   }
 
-  /** Where somebody was told and did not commit in the window, who that was where they are few, how many met a conflict, and how long
-   *  the others had waited. */
+  /**
+   * Summarizes an operation for the ledger: the clusters and agents that missed the window, the number of conflicts, and the mean
+   * time that prepared agents waited for T.
+   */
   summary(operation: string): Seen {
     const { clusterOf, clusters } = this.#places.topology;
     const [told, short] = [new Uint16Array(clusters), new Uint16Array(clusters)];
@@ -387,16 +398,19 @@ function share(of: QuantileSketch, part: number): number {
   return of.quantile(1_000_000 * part) ?? 0;
 }
 
-/** Of an entry, what only somebody sees who looks at agents. */
+/** The fields of a ledger entry that need per-agent data. */
 type Seen = Pick<OperationEntry, 'clusters' | 'missed' | 'conflict' | 'held'>;
 
-/** The room as it is, with somebody who looks on. It also takes the results that the room says to this host. */
+/**
+ * Wraps the mesh's actor to observe its messages, and writes a ledger entry for each finished operation. It also consumes the
+ * results that the actor sends to its own host.
+ */
 export class Observed<Q, A> implements Room<RoomInput, Q, A> {
   readonly name: string;
   readonly recordVersion: number;
   readonly contracts: readonly Contract[];
   readonly #room: Room<RoomInput, Q, A>;
-  /** Operations whose T somebody chose, or that wait for a module: what they took says nothing about the mesh. */
+  /** Operations whose T the caller chose, or that wait for a module. Their duration does not reflect the mesh's speed. */
   readonly #given = new Set<string>();
   readonly #picture: Picture;
   readonly #cost: RootCost;
@@ -417,7 +431,7 @@ export class Observed<Q, A> implements Room<RoomInput, Q, A> {
   handle(input: RoomInput, context: Context, out: Effects): void {
     if (input.kind === 'message') {
       const { type, data } = input.envelope;
-      if (type === mesh.ResultEvent.type) return; // whoever asked hears of it when it is durable
+      if (type === mesh.ResultEvent.type) return; // the caller gets the result from the stored record, once that is durable
       if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined)
         this.#given.add((data as mesh.Begin).operation);
       this.#picture.received(type, data, context.now);
@@ -445,7 +459,7 @@ export class Observed<Q, A> implements Room<RoomInput, Q, A> {
   }
 }
 
-/** One entry of the ledger for each operation: what KPIs are worked out from. */
+/** Builds the totals of an operation's ledger entry, from which the KPIs are computed. */
 function summaryOf(
   { operation, status, took_ms: took, phases }: mesh.Result,
   at: number,

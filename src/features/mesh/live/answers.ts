@@ -1,10 +1,13 @@
-/** Collects the whole answers of a module, which arrive beside the bus because a message holds only short ones. */
+/**
+ * Collects the full answers that mesh agents return from the user's module. They arrive over a separate port, because a message
+ * on the bus holds only short ones.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { STRING_BYTES_MAX } from '../../../core/protocol/index.ts';
 import type { AgentAnswer } from './types.ts';
 
 interface Batch {
-  /** `<operation>#<phase>` */
+  /** The phase's id: `<operation>#<phase>`. */
   readonly operation: string;
   readonly agents: readonly number[];
   /** For standbys: the agents that they answer for. */
@@ -13,7 +16,7 @@ interface Batch {
 }
 
 interface Collected {
-  /** By phase, then by the agent that was invited. */
+  /** The answers by phase, then by the agent that was invited. */
   readonly phases: Map<string, Map<number, AgentAnswer>>;
   readonly onAnswer: (answer: AgentAnswer) => void;
 }
@@ -42,14 +45,14 @@ export class Answers {
     }
   }
 
-  /** The answer of a pipeline stage, for the next stage; null if no message can carry it. */
+  /** Returns the answer of a pipeline stage for the next stage, or null if it is too large for a message. */
   ofStage(phase: string): string | null {
     const [first] = this.#collectedFor(phase)?.phases.get(phase)?.values() ?? [];
     const answer = first?.answer.toWellFormed() ?? '';
     return Buffer.byteLength(answer) > STRING_BYTES_MAX ? null : answer;
   }
 
-  /** Equal answers with their counts, the most frequent first. A pipeline has only those of the last stage that answered. */
+  /** Groups equal answers with their counts, most frequent first. A pipeline has only those of the last stage that answered. */
   grouped(operation: string, isPipeline: boolean): mesh.Result['answers'] {
     const phases = [...(this.#operations.get(operation)?.phases.values() ?? [])];
     const all = (isPipeline ? phases.slice(-1) : phases).flatMap((each) => [...each.values()]);

@@ -1,4 +1,8 @@
-/** Orders broadcasts, delivers them again to agents that missed them, and saves what each agent has received. */
+/**
+ * Serializes the broadcasts of a running mesh, replays them to agents that missed them, and saves each agent's progress. That
+ * progress is its "context", a hash chain over the broadcasts that it has received. T is a broadcast's target time, at which the
+ * agents commit it.
+ */
 import { mesh } from '../../../core/contracts/index.ts';
 import { type MeshStatus, HUMAN } from '../core/index.ts';
 import { nextContext, usualMs } from '../io/index.ts';
@@ -118,7 +122,8 @@ export class Broadcaster {
     const { home, started } = this.#parts;
     this.#saveTimer ??= setTimeout(() => {
       this.#saveTimer = null;
-      this.#saved = keepSnapshotNow(home, started, this.snapshot()).catch(() => {}); // the store reports a full disk
+      // A full disk is reported by the mesh's store.
+      this.#saved = keepSnapshotNow(home, started, this.snapshot()).catch(() => {});
     }, SAVE_DELAY_MS);
   }
 
@@ -155,7 +160,10 @@ export class Broadcaster {
     return behind;
   }
 
-  /** With `again`, also retries agents that could not be reached last time. */
+  /**
+   * Replays missed broadcasts to the agents that are behind. With `again`, it also retries those that could not be reached last
+   * time.
+   */
   async #deliverMissed(again = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     if (again) this.#unreachable.clear();
     const { context } = this.#parts.hosts.columns;

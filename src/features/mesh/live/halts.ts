@@ -1,4 +1,7 @@
-/** Applies the orders of the halt record to a mesh: freezes their scope, interrupts running agents and acknowledges. */
+/**
+ * Applies halts (signed stop orders in the shared halt record) to a running mesh. It freezes each order's scope, interrupts the
+ * agents that are running, and acknowledges the order.
+ */
 import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -48,7 +51,7 @@ export class Halts {
       const agents = target === null ? new Uint32Array(0) : agentsIn(this.#parts.places, target);
       if (target === null || agents.length === 0) return [];
       orders.set(id, { target, isHalt });
-      // Halt the threads first, so that nothing commits while the actor is still being told.
+      // Halt the threads first, so that nothing commits while the freeze is on its way to the mesh actor.
       const busy = isHalt ? [...hosts.halt(agents)] : [];
       apply('freeze', target);
       const [idle, more] = [agents.length - busy.length, busy.slice(NAMED_MAX)];
@@ -80,6 +83,7 @@ export class Halts {
         left: (names) =>
           names.filter((name) => interrupted.get(name)?.some((agent) => hosts.goesOn(agent)) ?? hosts.isCommitting),
         over: ({ id }) => release(id),
+        // While the halt record cannot be read (`blind`), halt the whole mesh. `sees` is called when it is readable again.
         blind: () => void stop('blind', 'global', true),
         sees: () => release('blind'),
       },

@@ -1,4 +1,7 @@
-/** Delegated work: tasks, pipelines, jobs of external programs, and questions to people on call. */
+/**
+ * The delegated work of a running mesh: tasks for one agent, pipelines of such tasks, jobs that run external programs, and
+ * questions to people on call.
+ */
 import { mesh } from '../../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
 import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core/index.ts';
@@ -8,7 +11,7 @@ import type { MeshParts } from './start.ts';
 import type { Operations } from './operations.ts';
 import { JOB_MINUTES } from './timing.ts';
 
-/** Pipeline jobs whose next stage is remembered. */
+/** The most pipeline jobs whose next stage is remembered. */
 const STAGES_KEPT = 1_000;
 const PERSON_MINUTES = 60;
 

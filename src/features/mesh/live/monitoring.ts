@@ -22,7 +22,7 @@ export function readOperations(store: string): readonly OperationEntry[] {
   });
 }
 
-/** Other kinds of ledger entry have no operation. */
+/** Distinguishes operation entries from the other kinds of ledger entry. */
 function isOperation(said: Partial<OperationEntry> | null): said is OperationEntry {
   return said?.operation !== undefined && said.invited !== undefined && said.missed !== undefined;
 }

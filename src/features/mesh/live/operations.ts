@@ -1,4 +1,4 @@
-/** Submits operations to the mesh actor and waits for their results. */
+/** Submits operations (broadcasts, questions and tasks) to the actor of a running mesh, and waits for their results. */
 import { randomBytes } from 'node:crypto';
 import { mesh } from '../../../core/contracts/index.ts';
 import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../core/kernel/index.ts';
@@ -38,7 +38,7 @@ export class Operations {
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
     const timer = Promise.withResolvers<never>();
-    timer.promise.catch(() => {}); // it can fire while `say` still waits for the disk
+    timer.promise.catch(() => {}); // it can reject while `say` still waits for the commit, before anything awaits it
     answers.open(operation, (answer) => {
       try {
         void Promise.resolve(options.onAnswer?.(answer)).catch(timer.reject);

@@ -1,4 +1,4 @@
-/** The rules for the options of `openMesh` and of its operations. Their contracts check the finer points of an operation. */
+/** Validates the options of `openMesh` and of a mesh's operations. The mesh's message contracts check the remaining details. */
 import {
   checkArgument,
   checkOptions,
@@ -65,7 +65,7 @@ const ASK: OptionRules<AskOptions> = {
 /** One list for all operations, because callers pass the same options to several. */
 const OPERATION: OptionRules = { ...ASK, sample: is.integer(0), stages: is.listOf(is.string) };
 
-/** Any number: one that names nothing gets the answer for an unknown agent, sector or job. */
+/** Accepts any number. One that matches no agent, sector or job is handled like any other unknown one. */
 export const aNumber: OptionRule = is.rule('a number', (value) => typeof value === 'number');
 
 export const anAgentList: OptionRule = is.rule(

@@ -1,4 +1,7 @@
-/** Starts the parts of a mesh: the worker threads that hold the agents, and the root host with its two actors. */
+/**
+ * Starts the parts of a numbered mesh: the worker threads that hold the agents, and the root host with its two actors, one for
+ * the mesh and one for long-running jobs.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -33,7 +36,7 @@ import type { MeshOptions } from './types.ts';
 export const MESH = 'mesh'; // the actor's name
 const TREE_MS = 25;
 const TREE_MS_MAX = 200;
-/** Assumed delay to a local agent before the first measurement; thousands are sent to at once. */
+/** The assumed delay to a local agent before the first measurement. It is high because thousands are instructed at once. */
 const FORWARD_MS = 30;
 
 export interface MeshParts {
@@ -77,7 +80,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
   const places = new Places(layout);
-  // The actor has its own topology; this copy follows the same growth records.
+  // The actor has its own topology. This shared copy of the agents' classes follows the same growth records.
   const classOf = new Uint8Array(new SharedArrayBuffer(AGENTS_MAX));
   classOf.set(places.topology.classOf.subarray(0, agents));
   const counters = new Metrics();
@@ -120,7 +123,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       limits: options.limits ?? {},
       tell: options.tell ?? null,
       scopesOf(agent) {
-        const { clusterOf, sectorOf } = places.topology; // replaced when the mesh grows
+        const { clusterOf, sectorOf } = places.topology; // read on each call, because the arrays are replaced when the mesh grows
         return [`agent/${agent}`, `cluster/${clusterOf[agent]}`, `sector/${sectorOf[clusterOf[agent]!]}`];
       },
     });
@@ -132,7 +135,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       directory: storeDirectory(home, agents),
       rooms: [() => new Observed(new MeshRoom({ layout, me, plan: cost.plan, stageAnswer }), picture, cost), () => new JobRoom()],
       activities: running.activities,
-      // The user named these programs when starting the mesh.
+      // Permit the job activities, because the user named these programs when starting the mesh.
       rules: [{ kind: 'effect', name: `${JOB_ROOM}.*` }],
       scopes: [MESH],
       telemetry: counters,
@@ -141,13 +144,13 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       },
       onCommitted(writes) {
         for (const { table, key, value } of writes) {
-          // The ledger entry is part of the same commit.
+          // Resolve the caller only now, so that the result and its ledger entry are both durable.
           if (table === 'result' && value !== null) waiting.get(key)?.(JSON.parse(value) as mesh.Result);
           if (table === 'job' && value !== null) jobs.heard(JSON.parse(value) as Job);
           if (table === 'home' && value !== null) places.move(Number(key), JSON.parse(value) as number);
           if (table !== 'growth' || value === null) continue;
           const growth = JSON.parse(value) as mesh.Grow;
-          if (growth.first_agent !== places.topology.agents) continue; // repeated after a reload
+          if (growth.first_agent !== places.topology.agents) continue; // already applied; records are repeated after a reload
           places.topology.add(growth.count, growth.agent_class, growth.where);
           places.changed();
           classOf.set(places.topology.classOf.subarray(0, places.topology.agents));
@@ -186,7 +189,10 @@ function treeMs(): number {
   return Math.round(Math.min(TREE_MS_MAX, TREE_MS * Math.max(1, each)));
 }
 
-/** Sectors of ten clusters of 30 agents. At least two sectors, because each cluster has a parent in two. */
+/**
+ * Returns a shape with sectors of ten clusters of 30 agents. It has at least two sectors, because each cluster needs a backup
+ * sector.
+ */
 function shapeOf(agents: number): Shape {
   if (agents === 30_000) return SHAPE;
   const { clustersPerSector, agentsPerCluster } = SHAPE;

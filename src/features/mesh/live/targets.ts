@@ -1,4 +1,4 @@
-/** Resolves targets such as `sector/7` to agents, and summarises sectors. */
+/** Resolves a mesh's target names, such as `sector/7`, to agent numbers, and summarises the health of its sectors. */
 import { CLASSES, type Places } from '../core/index.ts';
 import { AGENT_STATES, type Picture } from '../picture.ts';
 import type { SectorHealth } from './types.ts';
@@ -19,7 +19,7 @@ export function agentsIn(places: Places, target: string): Uint32Array {
   return Uint32Array.from({ length: agents }, (_, agent) => agent).filter(isMeant);
 }
 
-/** By agent: 1 if one of the targets covers it. */
+/** Returns a mask by agent number, with 1 for each agent that one of the targets covers. */
 export function coverageOf(places: Places, targets: readonly string[]): Uint8Array {
   const frozen = new Uint8Array(places.topology.agents);
   for (const target of targets) for (const agent of agentsIn(places, target)) frozen[agent] = 1;

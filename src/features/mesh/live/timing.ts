@@ -1,21 +1,25 @@
-/** Turns the caller's options into the timing, deadline and quorum of an operation. */
+/**
+ * Turns the caller's options into the timing, deadline and quorum of a mesh operation. The `timing` is absent if the agents
+ * commit at a predicted or given target time, and `at-once` if the calls to the user's module are simply awaited. For a two-phase
+ * module it is `decided` with a given target time, and `decided-open` if that is chosen once the agents are prepared.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { AskOptions } from './types.ts';
 
-/** Default time limits for a program (also the maximum for a module) and for a person's answer. */
+/** The default time limit of an external program, and the maximum for a module. */
 export const JOB_MINUTES = 30;
 const WINDOW_MS = 50;
 const QUESTION_MS = 120_000;
 const FAN_OUT_MS = 30_000;
 const PREPARE_MS = 600_000;
-/** The least that the slowest agents are waited for after the default quorum, if the caller set no time limit. */
+/** The minimum wait for the slowest agents once the default quorum is reached, if the caller set no time limit. */
 const GRACE_MS: Readonly<Partial<Record<mesh.Begin['verb'], number>>> = { observe: 5_000, act: FAN_OUT_MS };
 const GRACE_MS_MIN = 1_000;
 const HEDGE_BUDGET = 0.1;
 
 type Timing = Pick<mesh.Begin, 'timing' | 'window_ms' | 'timeout_ms' | 'grace_ms' | 'hedge' | 'quorum'>;
 
-/** `module` is null for synthetic agents. `usual` is the method's default strategy. */
+/** `module` is null for synthetic agents. The third argument is the calling method's default strategy. */
 export function timingOf(
   module: { readonly twoPhase: boolean } | null,
   verb: mesh.Begin['verb'],

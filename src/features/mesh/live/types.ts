@@ -1,4 +1,6 @@
-/** Options and results of a running mesh. */
+/**
+ * The public options and results of a running mesh: thousands of numbered agents that commit operations at a common target time.
+ */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Job } from '../core/index.ts';
 import type { HostFigures, WorkName } from '../io/index.ts';

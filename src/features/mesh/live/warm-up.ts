@@ -24,7 +24,7 @@ export async function untilAllReported(status: () => Promise<MeshStatus>, places
   }
 }
 
-/** `module`: what happens to a user's module; null if the agents are synthetic. */
+/** Runs rounds of latency measurements. `module` says whether they call the user's module, and is null for synthetic agents. */
 export async function measureAgents(
   operations: Operations,
   places: Places,
