@@ -1,7 +1,7 @@
 /**
- * The programs that agents of a live mesh run for their work: one for a capability, any agent that `skein run` could start. Each job has a
- * directory of its own, the only place where it may write; it sees the files of whoever started the mesh. Everything is started by
- * the warden, which ends it with the process of the mesh, with a halt or over a limit. Owns the warden; decides nothing.
+ * Runs the external programs behind a mesh's jobs. Each capability can have one program, which may be any agent that `skein run`
+ * could start. A job can read the files of the project in which the mesh was started, but write only to its own directory. The
+ * process supervisor starts every program, and ends it when the mesh's process exits, on a halt, or at a limit.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -27,28 +27,31 @@ import type { Outcome } from '../../platform/types.ts';
 import { seeing } from '../run/adapters/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
-/** Jobs that ended well and tell how long one takes. */
+/** The number of successful jobs whose durations are kept, to estimate how long one takes. */
 const REMEMBERED = 100;
 const TELL_MS = 20_000;
 
-/** By capability. */
+/** The program for each capability. */
 export type Programs = Readonly<Record<string, work.AgentSpec>>;
 
 export interface ProgramsOptions {
   readonly home: string;
-  /** Where the mesh was started: programs begin there. */
+  /** The directory in which the mesh was started, which is the programs' working directory. */
   readonly place: string;
   readonly programs: Programs;
   readonly limits: ProgramLimits;
-  /** What is run when a person is asked; null: nothing, and the question is on the console and in `skein status mesh`. */
+  /**
+   * The shell command that notifies a person of a question. If null, the question only appears in the console and in
+   * `skein status mesh`.
+   */
   readonly tell: string | null;
-  /** Scopes of halts in which an agent is, itself first. */
+  /** Returns the halt scopes that cover an agent, starting with its own. */
   readonly scopesOf: (agent: number) => readonly string[];
 }
 
 interface Ended {
   readonly result: JobResult;
-  /** A limit that it shares with others is no failure of its own. */
+  /** True if the job could not start, or hit a limit shared with other jobs. That does not count as its own failure. */
   readonly isOthers: boolean;
 }
 
@@ -81,7 +84,7 @@ export class MeshPrograms {
     };
   }
 
-  /** Where a job may write, and what it left. */
+  /** Returns the job's output directory, the only place where it may write. */
   directoryOf(job: number): string {
     return join(this.#options.home, 'mesh', 'jobs', String(job));
   }
@@ -91,7 +94,10 @@ export class MeshPrograms {
     this.#staged?.register.close();
   }
 
-  /** Most meshes run no program: its warden is started by the first. One that was halted starts nothing any more: another one does. */
+  /**
+   * Returns the process supervisor. It is started on first use, because most meshes run no program. A halted one starts nothing
+   * more, so it is replaced.
+   */
   async #connected(): Promise<WardenClient> {
     const present = this.#warden;
     const isHalted = (await present)?.halted;
@@ -112,7 +118,7 @@ export class MeshPrograms {
     return connectWarden({ run: 'mesh', record, halt: { ...halt, answers: 'stop' } });
   }
 
-  /** After a resume as many at once as its stage has places for. */
+  /** Runs a job once there is a free slot. After a halt is resumed, the number of slots is raised in stages. */
   readonly #inTurn: ActivityFunction<JobPayload, JobResult> = async (payload, io) => {
     const began = performance.now();
     const run = async (): Promise<Ended> => this.#run(payload, io);
@@ -149,7 +155,8 @@ export class MeshPrograms {
     await mkdir(workspace, { recursive: true });
     const exec: Exec = (argv, wish) => io.exec(argv, { ...wish, cwd: place, label: `agent ${agent}, job ${job}` });
     const sandbox = (await detectSandbox()).mode;
-    const task = { ...work.WITHOUT_GOAL, ...NO_TASK, id: `job-${job}`, title: text.trim(), text }; // equal ones are said once
+    // A title that equals the text is not repeated in the prompt.
+    const task = { ...work.WITHOUT_GOAL, ...NO_TASK, id: `job-${job}`, title: text.trim(), text };
     const given = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
     const done = await this.#spending.run(program.name, io.signal, (budget) =>
       this.#agent({ ...given, agent: program, budget }, { ...io, exec }),
@@ -162,7 +169,7 @@ export class MeshPrograms {
     return { result: { ok, answer: ok ? tail : `${why}: ${tail}`, cost }, isOthers };
   };
 
-  /** The command of whoever started the mesh, as if typed there: the question is its input. */
+  /** Runs the user's notification command in a shell, with the mesh's environment and the question on stdin. */
   readonly #tell: ActivityFunction<TellPayload, JobResult> = async ({ job, person, text }, io) => {
     const { place, tell } = this.#options;
     if (tell === null) return { ok: true, answer: '', cost: null };
@@ -187,7 +194,7 @@ export class MeshPrograms {
   });
 }
 
-/** `reasoning=claude`: the same programs as for `skein run`, each for a capability. */
+/** Parses `--agent CAPABILITY=AGENT` values such as `reasoning=claude`. The agents are the same as for `skein run`. */
 export function programsFor(
   wishes: readonly string[],
   passEnv: readonly string[],

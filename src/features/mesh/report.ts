@@ -1,23 +1,26 @@
-/** What a page about a mesh is made of: figures that were measured, as data. */
+/** The data of the HTML report about a mesh: snapshots of its agents, recent operations, KPIs and the command history. */
 import { loadavg } from 'node:os';
 import { base64 } from '../../core/kernel/index.ts';
 import type { Calibration, Incident, MeshStatus } from './core/index.ts';
 import type { Kpis } from './kpis.ts';
 import type { OperationPicture } from './picture.ts';
 
-/** The mesh at one instant, for a map on which an agent never changes its place. */
+/** A snapshot of all agents, for a map on which each agent has a fixed position. */
 export interface Moment {
   readonly name: string;
   readonly at: number;
-  /** Base 64; by sector, cluster of the sector and place in the cluster: state and impedance in a byte, 255 where nobody is. */
+  /**
+   * Base64 of one byte per position, ordered by sector, cluster and position in the cluster. The byte holds the agent's state and
+   * latency, or is 255 for an empty position.
+   */
   readonly cells: string;
   readonly clustersPerSector: number;
   readonly agentsPerCluster: number;
-  /** By state, in the order of `AGENT_STATES`. */
+  /** The number of agents in each state, in the order of `AGENT_STATES`. */
   readonly counts: readonly number[];
 }
 
-/** Something that was said to the mesh, and what it answered. */
+/** A command that was sent to the mesh, with its output lines in `says`. */
 export interface Said {
   readonly at: number;
   readonly tookMs: number;
@@ -33,13 +36,13 @@ export interface MeshReport {
   readonly work: string;
   readonly status: MeshStatus;
   readonly moments: readonly Moment[];
-  /** The newest first. */
+  /** Recent operations, newest first. */
   readonly operations: readonly OperationPicture[];
   readonly calibration: readonly Calibration[];
   readonly incidents: readonly Incident[];
   readonly kpis: Kpis;
   readonly story: readonly Said[];
-  /** Of the machine while this was measured: a spread without the load beside it says nothing. */
+  /** The machine's one-minute load average, which is needed to interpret the latencies. */
   readonly load: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * What an operation costs its root: bytes that it says to coordinators, and time to plan who is told when. Measured beside the room,
- * which knows no clock and no frames.
+ * Measures what an operation costs the root of a mesh: the bytes that it sends to coordinators, and the CPU time for planning
+ * when to instruct each agent. This is done outside the mesh's actor, which is deterministic and knows neither clocks nor the
+ * wire format.
  */
 import { mesh } from '../../core/contracts/index.ts';
 import { assert, idSource } from '../../core/kernel/index.ts';
@@ -9,14 +10,19 @@ import type { Draft } from '../../core/ports/index.ts';
 import { FrameBuilder, makeEnvelope, WireTable } from '../../core/protocol/index.ts';
 
 export interface Cost {
-  /** In frames, without the payload. */
+  /** The bytes sent, as encoded in frames and without the payload. */
   readonly said: number;
-  /** Microseconds of CPU, and for how many sends. The clock behind it ticks in ms: only sums of many say something. */
+  /**
+   * The CPU time for planning `sends` messages, in microseconds. The clock has millisecond resolution, so only sums over many
+   * operations are meaningful.
+   */
   readonly planned: number;
   readonly sends: number;
 }
 
-/** Of this thread; before Node 23.9 time on the clock, which counts what others do on a busy machine. */
+/**
+ * Returns this thread's CPU time. Before Node 23.9 it falls back to elapsed time, which includes other work on a busy machine.
+ */
 function cpuUs(): number {
   if (process.threadCpuUsage === undefined) return 1_000 * performance.now();
   const { user, system } = process.threadCpuUsage();
@@ -27,7 +33,7 @@ export class RootCost {
   readonly #frame = new FrameBuilder(new WireTable([mesh.InstructIntent, mesh.TurnIntent]));
   readonly #ids = idSource('000000000001', 1);
   readonly #said = new Map<string, number>();
-  /** Since the last operation was over. */
+  /** The planning time and sends since the last operation ended. */
   #plannedUs = 0;
   #sends = 0;
 
@@ -39,7 +45,10 @@ export class RootCost {
     return planned;
   };
 
-  /** As a host sends it: after a commit that it depends on, and with its cause where somebody's word was one. */
+  /**
+   * Counts the encoded size of a message as a host would send it: with a commit dependency and, if another message caused it, a
+   * causation id.
+   */
   said({ contract, data, audience, subject }: Draft, isCaused: boolean): void {
     const { operation } = data as mesh.Instruct | mesh.Turn;
     const bare = { ...(data as object), ...('payload' in (data as object) ? { payload: null } : {}) };
@@ -54,7 +63,7 @@ export class RootCost {
     this.#frame.clear();
   }
 
-  /** Of an operation that is over. */
+  /** Returns the cost of a finished operation, and resets the counters. */
   of(operation: string): Cost {
     const cost = { said: this.#said.get(operation) ?? 0, planned: Math.round(this.#plannedUs), sends: this.#sends };
     this.#said.delete(operation);

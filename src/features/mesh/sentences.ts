@@ -1,6 +1,6 @@
 /**
- * The conversation with an operator: answers questions, shows a plan for every change, and runs it after a yes. Owns the pending plan
- * and what "it" and "them" refer to.
+ * Handles an operator's natural-language commands to a mesh, such as `skein mesh "heal sector 7"`. It answers questions, shows a
+ * plan for every change, and runs the plan after a yes. It keeps the pending plan, and what "it" and "them" refer to.
  */
 import type { DeskAnswer, DeskRequest, Line } from './commands/types.ts';
 import { slowestAgents, stuckAgents } from './commands/slow-agents.ts';
@@ -14,12 +14,15 @@ import { NO_TOPIC, resolveTargets, type Topic, Unclear } from './sentences/refer
 interface Pending {
   readonly steps: readonly Plan[];
   readonly until: number;
-  /** Who has seen it. It is null for a suggestion that replaced a requested plan, where a yes could mean either. */
+  /**
+   * Where the plan was shown, and so may be confirmed. It is null for a suggestion that replaced a requested plan, where a yes
+   * could mean either.
+   */
   readonly seenIn: 'terminal' | 'console' | null;
   readonly isSuggestion: boolean;
 }
 
-/** How long a plan can be confirmed, and a pronoun refers to an answer. */
+/** How long a plan can be confirmed, and how long a pronoun can refer to the previous answer. */
 const REMEMBERED_MS = 300_000;
 const DO_IT = 'skein mesh "do it"';
 const EXAMPLES = `skein mesh "what's happening in sector 7?", "what are they stuck on?", "heal sector 7", "do it"`;
@@ -43,17 +46,17 @@ export class Sentences {
     this.#topic = { targets, agents, until: Date.now() + REMEMBERED_MS };
   }
 
-  /** Lets the next yes heal the target, and returns the line that says so. */
+  /** Makes healing the target the pending plan, and returns the line that offers it. */
   suggestHeal(target: string): Line {
     return this.#suggest(this.#planner.commands(`heal ${target}`, [{ verb: 'heal', target }], [target]));
   }
 
-  /** Lets the next yes route around the agents, and returns the line that says so. */
+  /** Makes routing around the agents the pending plan, and returns the line that offers it. */
   suggestRouteAround(agents: readonly number[]): Line {
     return this.#suggest(this.#planner.routeAround(agents.map((agent) => `agent/${agent}`)));
   }
 
-  /** With `tightens`, the speaker is the console, which may not lift a restriction. */
+  /** Handles one sentence. `tightens` is set for the web console, which may stop work but not lift a restriction. */
   async say({ text = '', calls, reason = '', tightens = false }: Omit<DeskRequest, 'verb'>): Promise<DeskAnswer> {
     const reading = calls === undefined ? parseSentence(text) : readCalls(calls, reason);
     // Sentences are interpreted one at a time, but a confirmed plan may run for minutes and must not hold up the next.
@@ -74,7 +77,7 @@ export class Sentences {
   /** Returns the answer, or the confirmed action. */
   async #interpret(text: string, reading: Reading, tightens: boolean): Promise<DeskAnswer | (() => Promise<DeskAnswer>)> {
     const pending = this.#current;
-    this.#pending = null; // a plan is valid for one sentence
+    this.#pending = null; // only the next sentence can confirm a plan
     if (reading.kind === 'no') return { ok: true, says: [{ text: 'no action taken', tone: 'dim' }] };
     if (reading.kind === 'refused') {
       const shown = text.length > 80 ? `${text.slice(0, 80).toWellFormed()}...` : text;
@@ -118,11 +121,12 @@ export class Sentences {
         continue;
       }
       const named = call.tool === 'recent' ? undefined : call.input.targets;
-      // "What are they stuck on?" may open a conversation.
+      // "What are they stuck on?" may be the first sentence, in which case it means all agents.
       const isOfAll = named === undefined || (call.tool === 'stuck' && named[0] === 'them' && isBlank(topic));
       const targets = isOfAll ? [] : resolveTargets(this.#mesh, topic, { targets: named });
       const act = (): Promise<DeskAnswer> => this.#read(call, targets);
-      // What agents are stuck on is a reason for the change before it; any other question is about its result.
+      // A question about stuck agents is answered now, because it motivates the change before it. Any other runs after that
+      // change.
       if (steps.length > 0 && call.tool !== 'stuck') {
         const says = `show ${call.tool.replace('_', ' ')}${targets.length === 0 ? '' : ` of ${targets.join(', ')}`}`;
         steps.push({ says, key: '', targets, isEmpty: true, act });
@@ -192,7 +196,7 @@ function readCalls(given: readonly unknown[], reason: string): Reading {
   const calls = Array.isArray(given) ? checkCalls(given) : 'its calls are not a list';
   if (typeof calls === 'string') return { kind: 'refused', why: `the model's answer was rejected: ${calls}` };
   if (calls.length > 0) return { kind: 'calls', calls };
-  // The model's words could claim an action, so they are attributed to it.
+  // The model's reply could falsely claim an action, so it is quoted and attributed to the model.
   return { kind: 'refused', why: `the model chose no command${reason === '' ? '' : ` and replied ${JSON.stringify(reason)}`}` };
 }
 

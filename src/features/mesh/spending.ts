@@ -1,6 +1,7 @@
 /**
- * What the programs of a mesh may use together, each time and by capability, from its start to its end: the limits of a run, kept by
- * the same rules. Knows what was spent and what is reserved; starts and ends nothing.
+ * Enforces the cost and concurrency limits of the external programs that a mesh runs for its jobs: in total, per job and per
+ * capability, for the lifetime of the mesh. The rules are those of `skein run`. It tracks what is spent and reserved, and starts
+ * or stops no process itself.
  */
 import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
@@ -9,48 +10,51 @@ import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import type { Allowances } from '../../platform/types.ts';
 
-/** What nobody says is as usual for a run. */
+/** Limits for a mesh's programs. An omitted limit has the same default as in a run. */
 export interface ProgramLimits {
-  /** Programs at once. */
+  /** The most programs that run at once. */
   readonly agentsMax?: number | null;
-  /** Money of all together, in micro-units of what they report. */
+  /** The total budget of all programs, in millionths of the currency unit that they report. */
   readonly costMax?: number | null;
-  /** By capability where a run has its agents. */
+  /** Further limits, as for a run, but with capabilities in place of agent names. */
   readonly allowances?: Allowances;
 }
 
-/** Programs at once; other jobs wait for their turn. A model's client takes some 200 MB. */
+/** The default concurrency limit. It is low because a model's client takes about 200 MB. */
 const AT_ONCE = 8;
-/** How soon whoever waits for money or a place sees that there is some. */
+/** How often a waiting job checks for free budget or a free slot. */
 const LOOK_MS = 50;
+/** The names used in the message about an exceeded limit. */
 const WORDS = { all: 'the mesh', again: 'skein mesh up' };
 
 export class Spending {
   readonly meter: Meter;
   readonly #limits: work.Limits;
   readonly #agents: work.AgentSpec[];
-  /** At work, or ended with something to count. */
+  /** The running jobs, and the finished ones that reported usage. */
   #attempts: Attempted[] = [];
   #used: Readonly<Record<string, work.Used>> = {};
 
   constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NOTHING_SAID }: ProgramLimits) {
     const { all, ...others } = changedAllowances(usualAllowances(costMax), allowances, costMax);
     const places = agentsMax ?? AT_ONCE;
-    // The usual cap is reserved from as one that was asked for: eight at once cannot pass it together.
+    // Budget is reserved from the default cap as from an explicit one, so that concurrent programs cannot exceed it together.
     const money = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
     this.#limits = { agentsMax: places, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...money };
-    // Whoever never says what it costs holds no money back from those who do.
+    // A program that never reports its cost reserves no budget, so that it does not block those that do.
     this.#agents = agents.map((agent) => ({ ...agent, attemptPrice: agent.attemptPrice ?? (agent.usage === 'none' ? 0 : null) }));
     this.meter = new Meter('mesh', this.#limits, {});
   }
 
-  /** Programs at once, fewer after one had to give way to the others. */
+  /** The current concurrency limit. It is lowered after a program was stopped to free resources for the others. */
   get places(): number {
     return Math.min(this.#limits.agentsMax, this.meter.places);
   }
 
-  /** Runs a program with the money that it may take, when others do not hold what is left. Answers in words which limit does not let it
-   *  start; rejects when `signal` ends the waiting. */
+  /**
+   * Reserves a budget and runs the program, waiting while other programs have reserved what is left. Returns a message naming the
+   * limit if it cannot start. Rejects if `signal` aborts the wait.
+   */
   async run(
     agent: string,
     signal: AbortSignal,
@@ -74,7 +78,7 @@ export class Spending {
     }
   }
 
-  /** Of one that was ended by a limit. */
+  /** Describes the limit that stopped a program. */
   wordsOf(over: work.Over): string {
     return wordsOfOver(over, 'mesh', WORDS);
   }

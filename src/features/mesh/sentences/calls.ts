@@ -1,4 +1,7 @@
-/** The commands that a sentence can stand for. The grammar and a model both produce these calls, and both are validated here. */
+/**
+ * The tool calls into which an operator's natural-language sentence to a mesh is translated. The built-in grammar and a language
+ * model both produce these calls, and both are validated here.
+ */
 import type { TObject, TProperties } from 'typebox';
 import { Type } from '../../../core/protocol/schema.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';

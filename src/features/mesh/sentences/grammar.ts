@@ -1,6 +1,6 @@
 /**
- * Parses an operator's sentence into calls. Every word must belong to a clause, a connector or a courtesy. Anything else refuses the
- * whole sentence, so a negation, a condition or an unknown qualifier is never dropped.
+ * Parses an operator's natural-language sentence to a mesh into tool calls. Every word must belong to a clause, a connector or a
+ * courtesy. Anything else rejects the whole sentence, so a negation, a condition or an unknown qualifier is never dropped.
  */
 import { type Call, checkCalls, isChange } from './calls.ts';
 import { matchClause, matchUnquoted } from './rules.ts';
@@ -85,7 +85,10 @@ const NEAREST: readonly (readonly [RegExp, string])[] = [
   [/\b(?:status|show|what|how|why)/, 'skein status TARGET'],
 ];
 
-/** Commands to suggest for a refused sentence. Their arguments stay placeholders, because the sentence was not understood. */
+/**
+ * Returns commands to suggest for a rejected sentence. Their arguments stay placeholders, because the sentence was not
+ * understood.
+ */
 export function nearestCommands(sentence: string): readonly string[] {
   const text = sentence.slice(0, LENGTH_MAX).toLowerCase();
   return NEAREST.flatMap(([words, command]) => (words.test(text) ? [command] : [])).slice(0, 3);

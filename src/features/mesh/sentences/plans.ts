@@ -1,4 +1,7 @@
-/** Turns a call that changes the mesh into a plan: its description, and the action that a confirmation starts. */
+/**
+ * Turns a tool call from an operator's sentence that would change the mesh into a plan: its description (`says`), and the action
+ * that runs once the operator confirms.
+ */
 import type { DeskAnswer, DeskRequest, Line } from '../commands/types.ts';
 import { count, many } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
@@ -12,9 +15,9 @@ export interface Plan {
   /** Equal for two plans exactly when they run the same commands. */
   readonly key: string;
   readonly targets: readonly string[];
-  /** It lifts a restriction or adds agents, which the console may not confirm. */
+  /** True if it lifts a restriction or adds agents. Such a plan cannot be confirmed from the web console. */
   readonly loosens?: boolean;
-  /** There is nothing to change, so it needs no confirmation. */
+  /** True if there is nothing to change, so that it needs no confirmation. */
   readonly isEmpty?: boolean;
   act(): Promise<DeskAnswer>;
 }
@@ -43,7 +46,11 @@ export class Planner {
     this.#run = run;
   }
 
-  /** Changes nothing. @throws Unclear */
+  /**
+   * Builds the plan without changing anything.
+   *
+   * @throws Unclear if the call cannot be carried out as stated.
+   */
   async plan(call: ChangeCall, topic: Topic): Promise<Plan> {
     switch (call.tool) {
       case 'heal':
@@ -114,7 +121,7 @@ export class Planner {
     return { says: `route around ${named}, ${who} healed`, key: `route around ${targets.join()}`, targets, act };
   }
 
-  /** Cancels the jobs and delegates them again, avoiding their agents. */
+  /** Returns a plan that cancels the jobs and delegates them again, avoiding their agents. */
   reassign(jobs: readonly number[]): Plan {
     const one = async (number: number): Promise<DeskAnswer> => {
       const job = await this.#mesh.job(number);
@@ -139,7 +146,7 @@ export class Planner {
     return { ...this.commands(says, [request], []), loosens };
   }
 
-  /** The descriptions of the requests that would change something. */
+  /** Returns the descriptions of the requests that would change something. */
   async #dryRun(requests: readonly DeskRequest[]): Promise<readonly string[]> {
     const plans = await Promise.all(requests.map((request) => this.#run({ ...request, plan: true })));
     const rejected = plans.find(({ ok }) => !ok);
@@ -147,7 +154,7 @@ export class Planner {
     return plans.flatMap(({ says }) => says.map(({ text }) => text));
   }
 
-  /** Distinct agents in the targets. */
+  /** Counts the distinct agents in the targets. */
   #count(targets: readonly string[]): number {
     const agents = new Set<number>();
     for (const target of targets) {

@@ -1,8 +1,11 @@
-/** What "it" and "them" refer to, and the expansion of a call's targets and exceptions into existing targets. */
+/**
+ * Resolves the targets in an operator's natural-language sentence to a mesh. It replaces "it" and "them" with the subject of the
+ * previous answer, and applies exceptions such as "except sector 7".
+ */
 import type { LiveMesh } from '../live-mesh.ts';
 import { type Scope, TARGETS_MAX } from './calls.ts';
 
-/** A sentence that cannot be carried out as it was said. */
+/** Thrown for a sentence that cannot be carried out as stated. */
 export class Unclear extends Error {}
 
 /** The subject of the previous answer, and the agents that it named. */
@@ -13,7 +16,11 @@ export interface Topic {
 
 export const NO_TOPIC: Topic = { targets: [], agents: [] };
 
-/** @throws Unclear */
+/**
+ * Returns the targets of a call, with pronouns and exceptions resolved.
+ *
+ * @throws Unclear if a pronoun is ambiguous or an exception is invalid.
+ */
 export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }: Scope): readonly string[] {
   const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => referentsOf(name, topic)))];
   const chosen = expand(targets);

@@ -1,4 +1,7 @@
-/** The clauses that the grammar accepts. A rule must match a whole clause, so a word that no rule names causes a refusal. */
+/**
+ * The grammar of natural-language commands to a mesh: regular expressions that each map one clause to a tool call. A rule must
+ * match the whole clause, so a word that no rule allows causes a rejection.
+ */
 import type { Call, Scope } from './calls.ts';
 import { TARGETS, targetsIn } from './targets.ts';
 
@@ -170,7 +173,7 @@ const UNQUOTED = [
   whole(`(?:broadcast|announce)(?: to ${T})?(?:${THAT}|:) (?<text>[^"\u201c]+)`),
 ];
 
-/** A broadcast whose message has no quotation marks and runs to the end of the sentence. */
+/** Matches a broadcast whose message has no quotation marks and runs to the end of the sentence. */
 export function matchUnquoted(clause: string): Broadcast | null {
   const groups = UNQUOTED.map((pattern) => pattern.exec(clause)?.groups).find((found) => found !== undefined);
   if (groups === undefined) return null;

@@ -1,8 +1,11 @@
-/** The noun phrases that name agents: "sector 7", "sectors 1 to 3 and cluster 74", "everything", "them". */
+/**
+ * Parses the noun phrases that select agents in natural-language commands to a mesh: "sector 7", "sectors 1 to 3 and cluster 74",
+ * "everything", "them".
+ */
 import { TARGETS_MAX } from './calls.ts';
 
 const KIND = '(?:sector|cluster|agent)';
-/** "agent 1,234" is not a list. */
+/** A list separator. A thousands separator, as in "agent 1,234", is not one. */
 const AND = '(?:,? and |, |,(?!\\d{3}))';
 /** Only a plural takes a range: "cluster 7-4" may mean the fourth cluster of sector 7. */
 const RANGE = '#?\\d+(?:(?:-| to | through )\\d+)?';

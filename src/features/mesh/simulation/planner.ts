@@ -1,4 +1,8 @@
-/** Runs the mesh's planner and estimator against the latency model: one operation for classes A to E every ten seconds. */
+/**
+ * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in `truth.ts`.
+ * Every ten simulated seconds, the agents of classes A to E must commit one operation at its target time T. An agent's "lead" is
+ * its predicted time to be ready.
+ */
 import {
   criticalTau,
   Estimator,
@@ -16,12 +20,17 @@ import {
 } from '../core/index.ts';
 import { type Draw, Truth, TRUTH } from './truth.ts';
 
-/** A late slot costs the others' time; waiting ready costs a slot that is there anyway. */
+/** The quantile used for leads. Being late delays the other agents, so it costs 32 times as much as waiting while ready. */
 export const TAU: number = criticalTau(32, 1);
 export const WINDOW_MS = 10;
-const AHEAD_MS = 60_000; // T is far enough for every lead, so that what counts is the sending and not the choice of T
-const LATE_BINDING = Array.from({ length: 6 }, () => 'just-in-time' as const); // the hard case: parked ones are ready long before
+const AHEAD_MS = 60_000; // T is far enough for every lead, so that the send times are tested and not the choice of T
+// The hard case; agents that are instructed at once would be ready long before T.
+const LATE_BINDING = Array.from({ length: 6 }, () => 'just-in-time' as const);
 
+/**
+ * The counts of one operation. `hits` committed within the window and `hits1` within 1 ms. For comparison, `seedHits` and
+ * `ungatedHits` would be in the window if agents acted on receipt, with the naive formula or the estimator's median as the lead.
+ */
 export interface Round {
   invited: number;
   hits: number;
@@ -30,7 +39,7 @@ export interface Round {
   substituted: number;
   holdMs: number;
   held: number;
-  /** Live agents whose total was within the lead at TAU, and all live ones. */
+  /** The number of live agents that were ready within their lead, out of `live`. */
   prepared: number;
   live: number;
   seedHits: number;
@@ -44,11 +53,11 @@ export class PlannerRounds {
   readonly registry: Registry;
   readonly estimator: Estimator;
   readonly truth: Truth;
-  /** By class and tau: predictions that held, and all. */
+  /** The predictions that held, by class and quantile. `predicted` counts all predictions by class. */
   readonly covered: Float64Array = new Float64Array(6 * TAUS.length);
   readonly predicted: Float64Array = new Float64Array(6);
   changed: Uint8Array | null = null;
-  readonly #jitterMs: Float32Array; // of the forward delay, as the naive formula measures it: standard deviation
+  readonly #jitterMs: Float32Array; // the standard deviation of each agent's delivery delay, for the naive formula
   #rounds = 0;
 
   constructor(shape: Shape, seed: string) {
@@ -126,7 +135,7 @@ export class PlannerRounds {
         const central = estimator.centralMs(agent, estimator.depthBucket(agent, now), units[c]!);
         if (!isSubstituted) {
           const jitter = this.#jitterMs[agent]!;
-          // The naive formula: half a round trip, base times weight times queue, and the deviation; sent so that it ends at T.
+          // The naive baseline: half a round trip, plus the base time scaled by payload and queue depth, plus the jitter.
           const weight = c === 3 ? units[c]! / 1_000 : units[c]!;
           const seed =
             (truth.forwardMs[agent]! + truth.reverseMs[agent]!) / 2 +
@@ -152,7 +161,7 @@ export class PlannerRounds {
           seen.agent = agent;
           seen.depthBucket = estimator.depthBucket(agent, now);
           seen.units = units[c]!;
-          // A bound of three deviations must be a quarter of the delay at most, else the way there is not told from the clock.
+          // The one-way delay is measurable only if the clock error bound (three standard deviations) is at most a quarter of it.
           seen.forwardMs = 3 * clockMs <= draw.forwardMs / 4 ? draw.forwardMs : null;
           seen.waitMs = draw.waitMs;
           seen.serviceMs = draw.serviceMs;
@@ -169,7 +178,7 @@ export class PlannerRounds {
         const other = plan.standby[slot]!;
         if (!truth.isDown(other) && !unreachable) {
           truth.draw(other, units[classOf[other]!]!, draw);
-          // Its own slot was told a whole standby lead earlier and is taken to be done.
+          // Assume that the standby has finished its own work, which was sent a whole lead earlier.
           const otherReady = now + plan.hedgeInMs[slot]! + draw.forwardMs + draw.waitMs + draw.serviceMs;
           if (
             otherReady < T + WINDOW_MS &&
@@ -199,7 +208,10 @@ export class PlannerRounds {
     return sum;
   }
 
-  /** Two leads of a cluster, each fed by a coordinator of another sector. */
+  /**
+   * A cluster is unreachable only if both of its paths fail. Each path has a lead agent and the coordinator of a different
+   * sector.
+   */
   #isUnreachable(): boolean {
     const { truth } = this;
     const lost = TRUTH.coordinatorDown + TRUTH.leadDown;

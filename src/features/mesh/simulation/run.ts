@@ -1,4 +1,7 @@
-/** Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time. The same options give the same result. */
+/**
+ * Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time, and counts the agents that commit within
+ * the window around each operation's target time. The same options give the same result.
+ */
 import { InvariantError } from '../../../core/kernel/index.ts';
 import { provideChecking } from '../../../core/protocol/index.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
@@ -7,7 +10,7 @@ import { PlannerRounds, WINDOW_MS } from './planner.ts';
 import { runMesh } from './world.ts';
 
 export interface MeshSimulationOptions {
-  /** Rounded up to whole sectors. */
+  /** The number of agents, rounded up to whole sectors. */
   readonly agents: number;
   readonly seed: string;
   /** Operations that only train the latency estimates. */
@@ -24,7 +27,10 @@ export interface SimulatedOperation {
   readonly inWindow: number;
   /** Additional messages to standbys. */
   readonly extra: number;
-  /** In the window if each agent acts on receipt of a message sent early by its predicted latency. Null with `protocol`. */
+  /**
+   * The agents that would be in the window if each acted on receipt of a message sent early by its predicted latency. Null with
+   * `protocol`.
+   */
   readonly onReceipt: number | null;
 }
 

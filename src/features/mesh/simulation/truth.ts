@@ -1,15 +1,16 @@
 /**
- * The truth that the predictions are measured against: a model of 30,000 or 1,000,000 agents under virtual time. It knows what no
- * leader knows (true medians, true backlog, true clocks) and gives one draw for each message. All its parameters are here. The
- * ranges of delays are those of the classes; the spreads, tails and jumps are chosen, so absolute shares are shares of this
- * model; what is compared is compared on the same draws.
+ * The ground-truth latency model of the mesh simulation, for 30,000 or 1,000,000 agents in virtual time. It knows what a
+ * coordinator cannot (true medians, backlogs and clock errors), and draws the timings of each message.
+ *
+ * The delay ranges are those of the agent classes. The spreads, tails and jumps are assumptions, so absolute results hold only
+ * for this model. Alternatives are compared on the same draws.
  */
 import { type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { HUMAN, SEED_SERVICE_MS, type Topology } from '../core/index.ts';
 
-/** By class A to E. */
+/** The model's parameters. Arrays of five values are for classes A to E. */
 export const TRUTH = {
-  /** Round trip, from a uniform draw for each agent. */
+  /** The range of round-trip times, from which each agent's is drawn uniformly. */
   roundTripMs: [
     [5, 20],
     [50, 150],
@@ -17,32 +18,35 @@ export const TRUTH = {
     [200, 500],
     [20, 400],
   ],
-  /** Share of the round trip that goes forward: normal (.5, this), within .2 to .8. */
+  /** The outbound share of a round trip is normal with mean 0.5 and this standard deviation, clamped to 0.2..0.8. */
   forwardShareSpread: 0.08,
-  /** Half-normal jitter as a share of the forward delay, times a log-normal of its own for each agent. */
+  /** The scale of the half-normal jitter as a share of the outbound delay, times a log-normal factor per agent. */
   jitterShare: [0.06, 0.1, 0.1, 0.1, 0.2],
   jitterSpreadOfAgents: 0.5,
-  /** 2 % of the messages take a Pareto(1.8) multiple of the jitter scale; 0.3 % are delivered again after 250 ms. */
+  /** 2 % of the messages add a Pareto(1.8) multiple of the jitter scale, and 0.3 % are redelivered after 250 ms. */
   tailShare: 0.02,
   tailShape: 1.8,
   redeliveredShare: 0.003,
   redeliveredMs: 250,
-  /** Slow sine of the network by sector, +- this share, over 200 rounds. */
+  /** The amplitude of a slow sine wave in each sector's network delay, with a period of 200 rounds. */
   slowShare: 0.1,
-  /** A route of an agent changes every 180 rounds of 10 s on average, to 0.7 to 1.4 times. */
+  /** An agent's route changes every 180 rounds on average, which scales its delay by 0.7 to 1.4. */
   routeJumpShare: 0.005_556,
-  /** Service: the seed's base times a log-normal of each agent, times a log-normal of each message. */
+  /** The service time is the class's base time, times a log-normal factor per agent and another per message. */
   serviceSpreadOfAgents: 0.4,
   serviceSpread: [0.15, 0.25, 0.3, 0.3, 0.4],
   stragglerShare: [0.005, 0.01, 0.01, 0.02, 0.03],
   stragglerTimes: [2, 10],
-  /** First call after a pause: share and ms. */
+  /** The share of calls that have a cold start. `coldMs` is the time that it adds. */
   coldShare: [0, 0.01, 0, 0.01, 0],
   coldMs: [0, 400, 0, 800, 0],
-  /** Payload weight of a round, drawn for all; service grows by this share for one unit. Class D: tokens instead. */
+  /**
+   * The payload weights, of which each round draws one. Each unit adds `weightSlope` of the service time. Class D uses tokens
+   * instead.
+   */
   weights: [0, 1, 2, 4],
   weightSlope: [0.3, 0.5, 0.6, 0, 0.4],
-  /** Class D: prompt tokens at 0, 10, 50, 90, 99, 100 % of a public trace of a conversation service, and its prefill. */
+  /** For class D: quantiles of the prompt length in a public trace of a conversation service, and the prefill time per token. */
   tokens: [
     [0, 60],
     [0.1, 280],
@@ -52,18 +56,21 @@ export const TRUTH = {
     [1, 7_000],
   ],
   prefillMsPerToken: 0.1,
-  /** Utilisation of an agent: uniform; a queue changes wholly within this time; the depth was told 0.5 to 5 s ago. */
+  /**
+   * The range of an agent's utilisation. Its queue depth decorrelates in `queueRelaxMs`, and the reported depth is 0.5 to 5 s
+   * old.
+   */
   utilisation: [0.15, 0.75],
   queueRelaxMs: 4_000,
   depthAgeMs: [500, 5_000],
-  /** Share that is down at any time, and for how long; a heartbeat is missed after 5 to 10 s. */
+  /** The share of agents that are down at any time, and their mean downtime. It takes 5 to 10 s to notice. */
   downShare: 0.01,
   downMs: 100_000,
-  /** Standard deviation of what is left of the clock error; E is good only where its host's clock is. */
+  /** The standard deviation of the residual clock error. Class E is accurate only if its host's clock is. */
   clockMs: [0.3, 0.3, 0.3, 2, 1],
-  /** A timer that fires at T fires late: exponential. */
+  /** The mean of the exponential delay with which the commit timer fires. */
   gateLateMs: 0.3,
-  /** Not up at an operation: a coordinator, a lead. */
+  /** The probabilities that a sector's coordinator or a cluster's lead is down during an operation. */
   coordinatorDown: 0.001,
   leadDown: 0.01,
   roundMs: 10_000,
@@ -89,12 +96,12 @@ export class Truth {
   readonly downUntil: Float64Array;
   readonly downSince: Float64Array;
   now = 0;
-  /** Of this round: the weight that classes A, B, C and E are told, and the prompt of class D. */
+  /** This round's payload: the weight for classes A, B, C and E, and the prompt `tokens` for class D. */
   weight = 0;
   tokens = 0;
-  /** Timed messages overtake what waits and only let end what is in service. */
+  /** Whether timed messages skip the queue and wait only for the work in service. */
   priorityLane = true;
-  /** Agents die by chance. */
+  /** Whether agents fail at random. */
   deaths = true;
   readonly #classOf: Uint8Array;
   readonly #sectorOf: Int32Array;
@@ -103,7 +110,7 @@ export class Truth {
   readonly #random: Random;
   readonly #normal: Float32Array;
 
-  readonly #exp = new Float32Array(16_384); // e^x for x in -4..4
+  readonly #exp = new Float32Array(16_384); // a lookup table of e^x for x in -4..4
   #round = 0;
 
   constructor(topology: Topology, seed: string) {
@@ -145,7 +152,10 @@ export class Truth {
     }
   }
 
-  /** Ten seconds later: queues, routes, failures, a new payload. What is told of a queue is `depthAgeMs` old. */
+  /**
+   * Advances ten seconds, and draws new queues, routes, failures and a payload. The reported depth (`toldDepth`) lags the true
+   * one.
+   */
   nextRound(): void {
     this.#round += 1;
     this.now = this.#round * TRUTH.roundMs;
@@ -172,17 +182,17 @@ export class Truth {
     return this.downUntil[agent]! > this.now && (this.deaths || this.downSince[agent]! > 0);
   }
 
-  /** The leader has missed its heartbeat. */
+  /** Whether the agent has been down long enough for its missing heartbeat to be noticed. */
   isKnownDown(agent: number): boolean {
     return this.isDown(agent) && this.now - this.downSince[agent]! > 7_500;
   }
 
-  /** Payload units by class. */
+  /** This round's payload size by class. */
   get units(): readonly number[] {
     return [this.weight, this.weight, this.weight, this.tokens, this.weight, 0];
   }
 
-  /** One message to this agent with so many units. */
+  /** Draws the timings of one message with a payload of `units` to this agent. */
   draw(agent: number, units: number, into: Draw): void {
     const c = this.#classOf[agent]!;
     const slow = 1 + TRUTH.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
@@ -208,13 +218,13 @@ export class Truth {
     into.serviceMs = service;
   }
 
-  /** A commit at T on the agent's own clock, as an error against true T. */
+  /** Draws the error of a commit at the target time: the agent's clock error plus its timer's delay. */
   gateErrorMs(agent: number): number {
     const late = -TRUTH.gateLateMs * Math.log(1 - this.#random.unit());
     return TRUTH.clockMs[this.#classOf[agent]!]! * this.#gauss() + late;
   }
 
-  /** Something changed for a share of the agents: network and service by these factors from now on. */
+  /** Scales the network and service times of a random share of the agents from now on. Returns a mask of those agents. */
   change(share: number, network: number, service: number): Uint8Array {
     const changed = new Uint8Array(this.agents);
     for (let agent = 0; agent < this.agents; agent++) {

@@ -1,8 +1,8 @@
 /**
- * A whole mesh on virtual time: the rooms of the mesh on simulated hosts, and agents that behave as the model of the truth says. Owns
- * the hosts, what happens to them, and the books that what the rooms report is held against: who really committed when.
- *
- *   orchestrator ─ coordinators ─ hosts of agents      network, clocks, crashes: runtime/simulation      delays, work, deaths: truth
+ * Simulates a whole mesh in virtual time: its real actors (the root, the coordinators and the hosts of agents) on simulated
+ * hosts. `runtime/simulation` provides the network, clocks and crashes, and `truth.ts` models the agents' delays, work and
+ * failures. The world also records when each agent really committed (its "books"), to check what the actors report. T is an
+ * operation's target time, and a slot is an invited agent's place, which a standby may fill.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -38,27 +38,27 @@ export interface MeshWorldOptions {
   readonly shape?: Shape;
   readonly regions?: number;
   readonly hosts?: number;
-  /** Of the hosts those that are far away. */
+  /** Indexes of the remote hosts. */
   readonly remote?: readonly number[];
   readonly lasts: Millis;
   readonly faults?: Partial<Faults>;
   readonly treeMs?: Millis;
-  /** Whether a dead agent comes back when its host restarts it; else it is gone as long as the model says. */
+  /** Whether a dead agent comes back when its host restarts it. If not, it stays down for as long as the model says. */
   readonly restorable?: boolean;
-  /** By host: offset in ms and drift in ppm. */
+  /** By host: its clock's offset in milliseconds and drift in parts per million. */
   readonly clocks?: readonly { readonly offset: Millis; readonly ppm: number }[];
-  /** Remembers who committed for whom, to find one that does it twice. */
+  /** Records which agent committed for which slot, to detect an agent that commits twice. */
   readonly keepsSeats?: boolean;
-  /** Nobody dies by itself: for stories in which somebody else decides that. */
+  /** Turns off random agent failures, for scenarios that inject their own. */
   readonly calm?: boolean;
   readonly trace?: boolean;
   readonly eventsMax?: number;
-  /** What happens: puts things on the timeline. */
+  /** Schedules the scenario's events on the timeline. */
   script(world: MeshWorld): void;
   readonly plant?: MeshPlant;
 }
 
-/** Where a test puts a bug, or an agent that lies. */
+/** Hooks with which a test injects a bug or a faulty agent. */
 export interface MeshPlant {
   room?(room: MeshRoom): Room;
   agents?(room: AgentRoom): Room;
@@ -68,12 +68,12 @@ export interface MeshPlant {
 
 /** What really happened in one operation. */
 export interface Books {
-  /** By slot: its first commit, on the clock of the orchestrator; 0: none. Later ones of the same slot: slot and instant. */
+  /** By slot: the time of its first commit on the root's clock, or 0 for none. `more` has any later commits. */
   readonly at: Float64Array;
   readonly more: [slot: number, at: number][];
-  /** Commits beyond the first of a slot: its agent and its standby both did it. */
+  /** Extra commits of a slot by different agents: both the invited agent and its standby. */
   doubles: number;
-  /** Commits of one agent for one slot beyond the first. */
+  /** Extra commits of a slot by the same agent. */
   repeated: number;
   readonly seats: Set<number>;
   told: number;
@@ -112,14 +112,14 @@ export class MeshWorld implements Scenario {
   readonly contexts: Uint32Array;
   readonly hosts: Map<string, SimHost> = new Map();
   readonly network: SimNetwork;
-  /** Of the network, from now on, in place of those of the run. */
+  /** Overrides the run's network faults from now on. */
   faults: Partial<Faults> = {};
   readonly #rooms = new Map<string, MeshRoom>();
   readonly #oscillators = new Map<string, Oscillator>();
   readonly #options: MeshWorldOptions;
   readonly #revived: Uint8Array;
   readonly #deafUntil: Float64Array;
-  /** Until then nobody can restart it. */
+  /** By agent: the time until which it cannot be restarted, or 0 if it has not been killed. */
   readonly #brokenUntil: Float64Array;
   #asked = 0;
   #over = false;
@@ -132,7 +132,7 @@ export class MeshWorld implements Scenario {
     const counts = mixOf(shape.sectors * shape.clustersPerSector * shape.agentsPerCluster);
     this.topology = new Topology(shape, counts);
     this.truth = new Truth(this.topology, options.seed);
-    // Room for as many again: who joins behaves like somebody who is there.
+    // Leave space for the mesh to double. An added agent behaves like one of the original ones.
     const most = 2 * this.topology.agents;
     this.contexts = new Uint32Array(most).fill(0xc0ffee);
     this.#revived = new Uint8Array(most);
@@ -187,12 +187,12 @@ export class MeshWorld implements Scenario {
     this.simulation.timeline.after(ms, what);
   }
 
-  /** Nothing more is to come: the run ends here. */
+  /** Ends the run. */
   finish(): void {
     this.#over = true;
   }
 
-  /** Host time of the orchestrator. */
+  /** Returns the time on the root's clock. */
   now(): Millis {
     return this.#oscillators.get(this.layout.root)!.now();
   }
@@ -240,17 +240,17 @@ export class MeshWorld implements Scenario {
     this.network.mend(b, a);
   }
 
-  /** Dead, and nobody can restart them for so long. */
+  /** Kills the agents, and makes restarts fail for `forMs`. */
   kill(agents: Iterable<number>, forMs: Millis): void {
     for (const agent of agents) this.#brokenUntil[agent] = this.simulation.now + forMs;
   }
 
-  /** Alive by their heartbeats, and deaf to what they are told. */
+  /** Makes the agents ignore instructions for `forMs`, while their heartbeats continue. */
   deafen(agents: Iterable<number>, forMs: Millis): void {
     for (const agent of agents) this.#deafUntil[agent] = this.simulation.now + forMs;
   }
 
-  /** Shares over invited, from the books and not from what was reported: slots whose commit was within `windowMs` of T. */
+  /** Counts the slots that committed within `windowMs` of T, from the recorded commits and not from the mesh's reports. */
   hits({ operation, phases }: mesh.Result, windowMs: number): { readonly hits: number; readonly doubles: number } {
     let hits = 0;
     let doubles = 0;
@@ -284,7 +284,7 @@ export class MeshWorld implements Scenario {
 
   #isUp(agent: number): boolean {
     const until = this.#brokenUntil[agent]!;
-    if (until !== 0) return false; // until it is restarted
+    if (until !== 0) return false; // a killed agent stays down until it is restarted
     return !this.truth.isDown(agent % this.truth.agents) || this.#revived[agent] === 1;
   }
 
@@ -324,7 +324,7 @@ export class MeshWorld implements Scenario {
         if (books.seats.has(seat)) books.repeated += 1;
         else if (books.at[owner] !== 0) books.doubles += 1;
         if (this.#options.keepsSeats === true) books.seats.add(seat);
-        // T is an instant of the orchestrator's clock: what a host's is off by is an error too.
+        // Convert to the root's clock, which defines T, so that a host's clock offset counts as an error too.
         const real = at - oscillator.now() + this.now();
         if (books.at[owner] === 0) books.at[owner] = real;
         else books.more.push([owner, real]);
@@ -350,7 +350,7 @@ export class MeshWorld implements Scenario {
   }
 }
 
-/** Slots in which somebody committed so near to T. */
+/** Counts the slots that have a commit within `windowMs` of T. */
 export function inTime({ at, more }: Books, target: Millis, windowMs: number): number {
   let count = 0;
   const isHit = (each: number): boolean => Math.abs(each - target) <= windowMs;
