@@ -1,4 +1,4 @@
-/** What monitoring reads from a mesh: its readiness, and the operations in its ledger. */
+/** The monitoring data of a running mesh: its readiness for the health endpoint, and the operations recorded in its ledger. */
 import { fromUtf8 } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { readEntries, type Readiness } from '../../../runtime/embedded/index.ts';
