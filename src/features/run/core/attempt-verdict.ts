@@ -1,14 +1,21 @@
-/** What an attempt shows about its agent. Reputation and scheduling count attempts by this one rule. */
+/**
+ * Classifies an attempt (one try of an agent at a task) as a success or a failure of its agent. Reputation and scheduling both
+ * count attempts by this rule.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 
-/** The shell's exit codes for a program that is missing or not executable, and a signal that Skein did not send. */
+/**
+ * Matches the failure text for a missing or non-executable program (exit codes 127 and 126), or a signal that Skein did not send.
+ */
 const NOT_RUNNING = /^the agent's (?:command exited with 12[67]\b|process was killed by a signal)/;
+/** Matches the failure text for a network error, a provider outage or a full disk. */
 const UNREACHABLE =
   /^the agent's command exited with \d+: .*(?:\bE(?:CONNREFUSED|CONNRESET|NOTFOUND|AI_AGAIN|TIMEDOUT|NOSPC)\b|(?:cannot|unable to) connect to|connection (?:error|refused)|internal server error|bad gateway|service unavailable|API Error: 5\d\d|no space left on device)/i;
 
 /**
- * Null if the attempt is undecided or its end was not the agent's fault: a rate limit, a halt, a crash, a merge conflict, a check that
- * could not run, a change that another task had already made, or a person's edits.
+ * Returns whether the attempt counts for or against its agent. Returns null if the attempt is undecided or its outcome was not
+ * the agent's fault: a rate limit, a halt, a crash, a merge conflict, a check that could not run, a change that another task had
+ * already made, or a person's edits.
  */
 export function verdictOf({
   outcome,
@@ -27,8 +34,8 @@ export function verdictOf({
 }
 
 /**
- * Whether the agent's program could not start, was killed, or could not reach its provider. The run should turn to another agent, so
- * this is a failure for `verdictOf`. It says nothing about the agent in later runs.
+ * Whether the agent's program could not start, was killed, or could not reach its provider. The current run should switch to
+ * another agent, so `verdictOf` counts an outage as a failure. It does not affect the agent's reputation in later runs.
  */
 export function isOutage({ violations, failure }: work.AttemptRecord): boolean {
   return violations.length === 0 && (NOT_RUNNING.test(failure) || UNREACHABLE.test(failure));

@@ -1,4 +1,7 @@
-/** The messages between a task's agent and people. The actor decides by these rules, and its callers explain a refusal by them. */
+/**
+ * The rules for the conversation between a task's agent and people: questions, replies and manual edits. The run's actor decides
+ * by these rules, and commands use them to explain why a reply is rejected.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { mergeText } from './merges.ts';
@@ -7,13 +10,16 @@ import { ATTEMPTS_MAX } from './record-size.ts';
 import { isBusy } from './records.ts';
 import { rivalsOf } from './rivals.ts';
 
-/** The texts that a record keeps, and an agent is sent. */
+/** The total length of the message texts that a task record keeps, and that its agent is sent. */
 const KEPT_CHARS_MAX = 32_000;
 const UNREAD_CHARS_MAX = 24_000;
 const MESSAGES_MAX = 300;
 const MERGES_MAX = 50;
 
-/** The task that a message to `id` reaches: after a reply to a landed task, that is its newest follow-up. */
+/**
+ * Returns the task that receives a message addressed to `id`. A reply to a landed task creates a follow-up task, so this is the
+ * newest follow-up if there is one.
+ */
 export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
   const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
   return tasks.findLast(({ spec, follows }) => (follows ?? spec.id) === first);
@@ -23,7 +29,7 @@ export function hasReply({ messages = [] }: work.TaskRecord, id: string): boolea
   return messages.some((message) => message.id === id);
 }
 
-/** Null if the task takes this reply. `count` is the number of tasks in the run. */
+/** Returns why the task cannot accept this reply, or null if it can. `count` is the number of tasks in the run. */
 export function whyNoReply(
   { spec: { agents, run } }: work.RunRecord,
   count: number,
@@ -50,16 +56,19 @@ export function whyNoReply(
     : null;
 }
 
-/** The replies that no agent has received. */
+/**
+ * Returns the replies that no attempt has received yet. A message gets a `fence` (attempt number) when an attempt receives it.
+ */
 export function unread({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
   return messages.filter(({ fence, text }) => fence === undefined && text !== '');
 }
 
-/** Whether a person's reply or edits wait for the next attempt. */
+/** Whether a person's reply or edits are waiting for the next attempt. */
 export function isAsked(task: work.TaskRecord): boolean {
   return task.edit != null || unread(task).length > 0;
 }
 
+/** Appends a message, and empties the texts of the oldest ones so that the rest fit in `KEPT_CHARS_MAX`. */
 export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
   let left = KEPT_CHARS_MAX;
   const newestFirst = [message, ...(task.messages ?? []).toReversed()];
@@ -67,25 +76,28 @@ export function withMessage(task: work.TaskRecord, message: work.TaskMessage): w
   return { ...task, messages: kept.toReversed() };
 }
 
-/** The last attempt starts with every reply so far. */
+/** Marks all unread replies as received by the current attempt. */
 export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
   if (task.messages === undefined) return task;
   return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.fence, ...one })) };
 }
 
-/** Whether the last attempt made no edits of its own, and either asks something or answers a person. */
+/**
+ * Whether the task should wait for a reply: its last attempt made no new edits, and the agent's final message (`said`) asks a
+ * question or answers a person. `taken` is the diff collected from the agent's workspace.
+ */
 export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
   const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
   const { said = '', failure, editedBy } = attempt;
   if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
     return false;
-  // A resolution that takes the other commit's side has no files, but is an edit.
+  // Resolving a conflict in favour of the other commit changes no files, but still counts as an edit.
   if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
   return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
 }
 
-/** What the agent is told about the conversation and a merge; null if there is neither. */
+/** Returns the part of the agent's prompt that describes the conversation and any pending merge, or null if there is neither. */
 export function conversationText(task: work.TaskRecord): string | null {
   const { messages = [], follows } = task;
   const merging = mergeText(task);

@@ -1,13 +1,18 @@
-/** Whether a run has come to its end, and why. */
+/** Decides whether a run has ended, and for what reason. A `stopped` run can be resumed, and a `finished` one is complete. */
 import type { work } from '../../../core/contracts/index.ts';
 import { isBusy, isOver } from './records.ts';
 import { describeUnusable, gatedTasks } from './landing/tip-baseline.ts';
 
+/** The stages of the landing queue in which an activity is running for the change. */
 const IN_FLIGHT: ReadonlySet<work.LandingEntry['stage']> = new Set(['composing', 'checking', 'landing']);
 
 export type Ending = Pick<work.RunRecord, 'reason' | 'detail'> & { readonly phase: 'stopped' | 'finished' };
 
-/** null while something moves or can still start; `halted` when all that is left is for agents that are halted. */
+/**
+ * Returns the run's final phase and reason, or null while work is in progress or can still start. Returns `halted` if all
+ * remaining tasks are waiting for agents that are halted. A `draining` run starts no new attempts, and waits for the running
+ * ones.
+ */
 export function endingOf(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -30,6 +35,7 @@ export function endingOf(
   if (run.phase === 'draining')
     return !probing && tasks.every(({ state }) => isOver(state)) ? done : { phase: 'stopped', reason: awaited ?? reason, detail };
   const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
+  // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = open.every(({ state }) => state === 'waiting');
   if (idle && awaited !== null) return { phase: 'stopped', reason: awaited, detail };
   if (idle && gatedTasks(run, open).size > 0)

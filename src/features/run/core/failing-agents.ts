@@ -1,6 +1,7 @@
 /**
- * Agents whose program keeps failing without having changed anything: a lost login, an endpoint that is down, a wrong flag. After
- * eight in a row it gets a rest, then one attempt decides; the second rest that did not help ends the run. Soft: a restart forgets it.
+ * A circuit breaker for each agent whose program keeps failing without changing any file, for example after a lost login, with an
+ * endpoint that is down, or with a wrong flag. Eight consecutive failures open the breaker. After a cooldown one trial attempt
+ * runs, and if that fails too, the run stops. The state is in memory only, so a restart resets it.
  */
 import { type BreakerRules, CircuitBreaker } from '../../../core/structures/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -11,26 +12,32 @@ const RULES: BreakerRules = {
   failuresMax: null,
   failurePermilleMax: null,
   volumeMin: 1,
-  consecutiveMax: 8, // of different tasks: three tasks that are too hard are no sign of it
-  openMs: 10_000, // an overloaded endpoint asks for about as much
+  consecutiveMax: 8, // counted across tasks; high enough that a few hard tasks do not open the breaker
+  openMs: 10_000, // about the delay that an overloaded endpoint asks for
   openMsMax: 60_000,
   probes: 1,
-  probeMs: 24 * 60 * 60_000, // an attempt has a time limit of its own
+  probeMs: 24 * 60 * 60_000, // effectively unlimited, because an attempt has its own timeout
 };
+/** The run gives up on an agent once its breaker has opened this many times. */
 const RESTS_MAX = 2;
 
 interface Known {
   readonly breaker: CircuitBreaker;
   permit: number;
   failures: number;
+  /** How many times the breaker has opened. */
   rests: number;
+  /** The first line of the latest failure text. */
   said: string;
 }
 
 export class FailingAgents {
   readonly #known = new Map<string, Known>();
 
-  /** Asked right before an attempt starts: null = start it; else when to ask again, or that there is no use in it. */
+  /**
+   * Call this just before starting an attempt. Returns null if it may start, the time at which to ask again, or `give up` if the
+   * agent is not expected to recover.
+   */
   ask(agent: string, now: Millis): Millis | 'give up' | null {
     const known = this.#known.get(agent);
     if (known === undefined) return null;
@@ -59,6 +66,7 @@ export class FailingAgents {
     if (known.breaker.report(known.permit, false, now) === 'open' && before !== 'open') known.rests += 1;
   }
 
+  /** Describes the failures of an agent, as the reason for stopping the run. */
   words(agent: string): string {
     const { failures, said } = this.#known.get(agent)!;
     return `agent ${agent} failed ${failures} times in a row and changed nothing: ${said}`;

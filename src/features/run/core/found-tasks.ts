@@ -1,17 +1,24 @@
-/** Tasks that nobody wrote: a red check of the baseline, and what probes found. Makes them fit into the run; starts none. */
+/**
+ * Builds the tasks that Skein finds itself: one for each check that fails on the base commit, and those reported by probes (a
+ * goal's programs that inspect the repository). It gives them unique ids and keeps them within the run's limits, but does not
+ * start them.
+ */
 import { work } from '../../../core/contracts/index.ts';
 
-export const TASKS_MAX = 10_000; // what a run may be given
-const FOUND_MAX = 500; // of one probe
-const RIVALS_MAX = 16; // of one task
-const ID_MAX = 180; // leaves room for a suffix
+export const TASKS_MAX = 10_000; // tasks in one run
+const FOUND_MAX = 500; // tasks from one probe
+const RIVALS_MAX = 16; // agents that compete on one task
+const ID_MAX = 180; // leaves room for a numeric suffix
 const SLUG_MAX = 60;
 const TEXT_MAX = 8_000;
-const FINDINGS_CHARS = 96 * 1024; // with measures, notes and ids of tasks a record of 256 KiB still holds them
+const FINDINGS_CHARS = 96 * 1024; // with the measures, notes and task ids, this fits in a 256 KiB record
 const MEASURES_CHARS = 32 * 1024;
 const NOTES_CHARS = 16 * 1024;
 
-/** A check that is red before anybody changed anything is something to do; checks in which the same tests fail are it once. */
+/**
+ * Creates a repair task for each check that fails (is `red`) or times out on the base commit. Checks in which the same tests fail
+ * share one task. `red` has the output lines of the failing checks.
+ */
 export function redTasks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
   red: NonNullable<work.BaselineResult['red']>,
@@ -49,13 +56,19 @@ export function redTasks(
   return found;
 }
 
-/** Agents that a person asked for and gave no task: they compete with the agents of a goal. */
+/**
+ * Returns the names of the user's agents that no task names. They compete with a goal's own agents on the tasks that it finds.
+ */
 export function guestsOf(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
   const busy = new Set([...tasks].map((task) => task.agent));
   return agents.filter(({ name, only }) => only === null && !busy.has(name)).map(({ name }) => name);
 }
 
-/** What of a probe's tasks joins the run: under ids that nobody has, standing only on tasks that exist. */
+/**
+ * Selects the tasks of a probe that join the run, and gives them ids that are not in `known`. A task that depends on an unknown
+ * task, or exceeds a limit, is dropped with a message in `refused`. `guests` are extra agents that are added to each non-empty
+ * list of `rivals` (competing agents).
+ */
 export function admitted(
   tasks: readonly work.TaskSpec[],
   goal: string,
@@ -87,7 +100,7 @@ export function admitted(
   return { tasks: joined, refused };
 }
 
-/** What the record of a probe keeps: findings beyond its room are counted. */
+/** Trims a probe's result to fit its record. Findings that do not fit are counted in `more`. */
 export function recordedResult(result: work.ProbeResult): Omit<work.ProbeResult, 'tasks'> {
   const findings = within(result.findings, FINDINGS_CHARS);
   return {

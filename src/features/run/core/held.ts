@@ -1,11 +1,11 @@
 /**
- * Halts of a part of a run: whose turn a task is when some of its agents are held. A task of nobody in particular goes to somebody
- * who is free; one that only a held agent may do waits.
+ * Applies halts that cover only some agents of a run. A task that any agent may do goes to one that is not halted, and a task
+ * that needs a halted agent waits. The run record lists the halted scopes in `held`.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { withAncestors } from '../../../core/protocol/halt-order.ts';
 
-/** Everything that a halt may name to reach what this agent does. */
+/** Returns every scope that a halt can name to stop this agent. */
 export function agentScopes({ name, scopes = [] }: work.AgentSpec): readonly string[] {
   return withAncestors([`agent/${name}`, ...scopes]);
 }
@@ -14,7 +14,10 @@ export function isHeld({ held = [] }: work.RunRecord, agent: work.AgentSpec): bo
   return held.length > 0 && agentScopes(agent).some((scope) => held.includes(scope));
 }
 
-/** Of these agents those who may do it now; all of them where it is for certain ones, or nobody is free. */
+/**
+ * Filters out the halted agents. Returns all agents if the task names its agent or its competing agents (`rivals`), or if every
+ * general-purpose agent (one that is not tied to a goal by `only`) is halted.
+ */
 export function freeFor(run: work.RunRecord, agents: readonly work.AgentSpec[], task: work.TaskSpec): readonly work.AgentSpec[] {
   if ((run.held ?? []).length === 0 || task.agent !== null || task.rivals.length > 0) return agents;
   const free = agents.filter((agent) => !isHeld(run, agent));

@@ -1,4 +1,4 @@
-/** Work: a run of tasks from its baseline to its last landed commit. */
+/** Exports of the deterministic core of a run, which makes every decision from the baseline checks to the last landed commit. */
 export { type WorkQuestion, WorkRoom, type WorkView } from './work-room.ts';
 export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';

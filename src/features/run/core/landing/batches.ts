@@ -1,41 +1,46 @@
 /**
- * Which tree of the landing queue is checked next. The queue is a chain of commits: a check of one of them is a verdict on it and on
- * all before it. Green, they land together; red, the first bad one is found by checking prefixes of the same chain. How many go
- * together follows from how often changes of their agents were refused in this run. Decides about indexes alone; keeps no state.
+ * Chooses which commit of the landing queue to check next. The queue is a chain of commits, so checking one of them covers all
+ * before it too. If the check passes, they land together as a batch. If it fails, the first bad change is found by bisection. The
+ * batch size depends on how often the agents' changes were rejected in this run. These functions keep no state and return
+ * indexes.
  *
- *   a b c d e f    check f: red      [a b c d e f]   one of them is bad
- *                  check c: green     a b c land      [d e f]
- *                  check d: red                       d is bad, and its own check says why; e f are composed again
+ *   a b c d e f    check f: fails     [a b c d e f]   one of them is bad
+ *                  check c: passes     a b c land      [d e f]
+ *                  check d: fails                      d is rejected with this output; e and f are rebuilt without it
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** All of a batch should be good more often than not: below this, finding the bad one costs what the batch saved. */
+/** The minimum probability that a whole batch passes. Below it, finding the bad change costs as many checks as batching saves. */
 const GOOD_TOGETHER = 0.55;
-/** The gain of larger ones is small even at 1 % failures: 0.12 checks for each change instead of 0.14 at half the size. */
+/** Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at half this size. */
 const BATCH_MAX = 32;
-/** Of an agent that nobody knows: it is checked alone. */
+/** The minimum risk of an agent without history in this run. It is high enough that its change is checked alone. */
 const RISK_UNKNOWN = 1 / 3;
-/** Changes of others that count as much as its own when an agent is judged. */
+/** The weight of the run's overall rejection rate in an agent's risk, as a number of changes. */
 const RUN_WEIGHT = 2;
 
-/** One entry of the queue as far as batches are concerned. */
+/** The facts about one queue entry that batching needs. */
 export interface Link {
+  /** A `composed` entry has been applied on top of the one before it, and is ready to be checked. */
   readonly stage: work.LandingEntry['stage'];
-  /** Checked, and not fit to land. */
+  /** True if the entry was checked and cannot land. */
   readonly red: boolean;
-  /** How probable it is that it is refused, 0..1. */
+  /** The probability that the change is rejected, from 0 to 1. */
   readonly risk: number;
-  /** It needs a verdict that nothing else has a part in. */
+  /** True if the change must be checked on its own, outside any batch. */
   readonly alone: boolean;
 }
 
-/** How probable it is that a change of each agent is refused: a Beta posterior over the decided changes of this run. */
+/**
+ * Returns a function that estimates the probability that an agent's change is rejected. The estimate is the mean of a Beta
+ * posterior over the changes of this run that have landed or were rejected by a check.
+ */
 export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => number {
   const byAgent = new Map<string, { decided: number; refused: number }>();
   const run = { decided: 0, refused: 0 };
   for (const { attempts, landing } of tasks) {
     for (const { agent, fence, outcome, vet } of attempts) {
-      // What screening or the judge refused never got as far as a check.
+      // Changes that were rejected earlier, by screening or a goal's judge, never reached a check and do not count.
       const refused = outcome === 'refused' && vet !== null && vet.violations.length === 0;
       const landed = outcome === 'landed' || (landing?.stage === 'landing' && landing.fence === fence);
       if (!landed && !refused) continue;
@@ -56,8 +61,8 @@ export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => num
 }
 
 /**
- * Index of the entry whose tree is to be checked while those at `checking` are under way; null = nothing more at present.
- * An entry that is `alone` divides the chain into parts that land one after the other but can be checked at the same time.
+ * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. An
+ * entry that is `alone` splits the chain into parts, which land in order but can be checked concurrently.
  */
 export function nextCheck(chain: readonly Link[]): number | null {
   for (let start = 0; start < chain.length;) {
@@ -68,7 +73,7 @@ export function nextCheck(chain: readonly Link[]): number | null {
     const open = part.slice(passed);
     const at = nextInPart(open);
     if (at !== null) return start + passed + at;
-    // What stands on a change that leaves the queue is composed again.
+    // This part has a change that will leave the queue, so the later parts will be rebuilt and are not worth checking.
     if (open.some((link) => link.red || link.stage === 'conflicted')) return null;
     start = end;
   }
@@ -83,10 +88,10 @@ function nextInPart(chain: readonly Link[]): number | null {
     const flying = chain.findIndex((link, i) => i >= start && link.stage === 'checking');
     if (flying < 0) {
       const end = batchEnd(chain, start);
-      // What is queued is the batch: it is composed in a moment, and nobody waits for more to come.
+      // The batch is whatever is queued now. Wait for its last entry to be composed, but not for more changes to arrive.
       return end !== null && chain[end]!.stage === 'composed' ? end : null;
     }
-    // Beside a batch that is likely good the next one is checked; beside one that is not, its first half.
+    // While a batch is being checked, check its first half if the batch is likely to fail, and otherwise the next batch.
     const good = chain.slice(start, flying + 1).reduce((chance, { risk }) => chance * (1 - risk), 1);
     const half = bisect(chain, start, flying);
     if (half !== null && good < 0.5) return half;
@@ -95,7 +100,10 @@ function nextInPart(chain: readonly Link[]): number | null {
   }
 }
 
-/** The entry in the middle of those before `end`; while it is checked, the middles of what it leaves. */
+/**
+ * Returns the midpoint of the entries from `start` up to but excluding `end`. If that one is already being checked, returns the
+ * midpoint of the later half, or else of the earlier half.
+ */
 function bisect(chain: readonly Link[], start: number, end: number): number | null {
   if (start >= end) return null;
   const middle = start + ((end - start - 1) >> 1);
@@ -104,7 +112,7 @@ function bisect(chain: readonly Link[], start: number, end: number): number | nu
   return stage === 'checking' ? (bisect(chain, middle + 1, end) ?? bisect(chain, start, middle)) : null;
 }
 
-/** Last entry of the batch that begins at `start`. */
+/** Returns the index of the last entry of the batch that begins at `start`, or null if the batch would be empty. */
 function batchEnd(chain: readonly Link[], start: number): number | null {
   let good = 1;
   let end: number | null = null;

@@ -1,9 +1,12 @@
-/** The message of a landed commit: the task in words, then trailers by which recovery, people and tools find it again. */
+/**
+ * Builds the message of a landed commit: the task's title and text, followed by `Skein-*` trailers that let crash recovery,
+ * people and tools identify the commit.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { completionText } from '../../../../core/protocol/completion.ts';
 import type { Completion } from './completion.ts';
 
-const SUBJECT_MAX = 72; // what git's own tools show without cutting
+const SUBJECT_MAX = 72; // the length that git's tools show without truncation
 const BODY_MAX = 4000;
 
 const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
@@ -15,11 +18,15 @@ export interface CommitFacts {
   readonly merge?: work.MergeRequest | undefined;
 }
 
-/** What the checks said. It is known only after the commit was composed, so the commit that lands is a copy with this added. */
+/**
+ * The check results of a commit. They are known only after the commit was created, so the commit that lands is a copy whose
+ * message includes them.
+ */
 export interface CommitVerdict extends Completion {
   readonly verdicts: readonly work.VerdictSummary[];
-  /** How many later commits the checked tree holds: 0 = the verdicts are about this commit's own tree. */
+  /** How many later commits of the batch the checked tree includes. 0 means that this commit's own tree was checked. */
   readonly later: number;
+  /** The review reasons that `allow:` or a person's approval covered. */
   readonly accepted: readonly work.ReviewReason[];
 }
 
@@ -50,7 +57,7 @@ export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdic
   return `${plain(own.trim() === '' ? title : own.trim())}\n\n${trailers.join('\n')}\n`;
 }
 
-/** The value of `Skein-Verdict`: `green (npm test), red (lint) when it landed`. */
+/** Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. */
 export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0): string {
   if (verdicts.length === 0) return 'no checks';
   const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
@@ -61,7 +68,7 @@ export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0)
   return `not checked on its own; ${parts.join(', ')} together with the next ${later === 1 ? 'commit' : `${later} commits`}`;
 }
 
-/** What is wrong with a `commit-message` template, or null. */
+/** Returns what is wrong with a `commit-message` template, or null if it is valid. */
 export function templateProblem(template: string): string | null {
   const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(([, name]) => !PLACEHOLDERS.some((known) => known === name));
   return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
@@ -97,12 +104,12 @@ function oneLine(text: string): string {
   return printable(text, false).replace(/ +/g, ' ').trim();
 }
 
-/** Keeps a task's own words from looking like our trailers. */
+/** Removes control characters, and indents lines that start with `Skein-` so that a task's text cannot forge a trailer. */
 function plain(text: string): string {
   return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
 }
 
-/** Control characters become blanks; a line feed may stay. */
+/** Replaces control characters with spaces. Line feeds are kept if `lines` is true. */
 function printable(text: string, lines: boolean): string {
   let out = '';
   for (const char of text) {

@@ -1,15 +1,23 @@
-/** The evidence that a change lands with, once screening has had its say. */
+/**
+ * Determines the evidence that a landed change completes its task. Evidence from tests is discarded if screening (the static
+ * analysis of the diff) suggests that the tests pass for the wrong reason.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 
 export interface Completion {
+  /** Tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
+  /** Tests that pass with the change, but were not shown to fail without it. */
   readonly newTests?: readonly string[];
 }
 
-/** How the reason for a change to comments alone begins. */
+/** The prefix of the review reason for a change that edits only comments. */
 export const ONLY_COMMENTS = 'only comments changed';
 
-/** With one of these, tests may pass although the work is not done. Accepting the change in review proves nothing either. */
+/**
+ * Review reasons with which tests may pass although the work is not done. They void the evidence even if a person approves the
+ * change.
+ */
 const DISCREDITS: ReadonlySet<work.ReviewKind> = new Set([
   'test-specific',
   'special-case',
@@ -18,6 +26,7 @@ const DISCREDITS: ReadonlySet<work.ReviewKind> = new Set([
   'incomplete',
 ]);
 
+/** Returns the evidence for an attempt. `found` is what the check in the landing queue reported about its change. */
 export function completionOf({ review = [], flagged = [] }: work.AttemptRecord, found: work.LandingEntry['found']): Completion {
   const { verifiedBy = [], newTests } = found ?? {};
   const reasons = [...review.filter((reason) => !isDisproved(reason, found)), ...flagged, ...(found?.review ?? [])];
@@ -25,7 +34,10 @@ export function completionOf({ review = [], flagged = [] }: work.AttemptRecord, 
   return { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
 }
 
-/** Of a reason that the diff gave: a change to comments alone is complete if a check that failed without it passes with it. */
+/**
+ * Whether the checks refute a review reason from screening. A comment-only change is not incomplete if it makes a failing check
+ * pass.
+ */
 export function isDisproved({ kind, detail }: work.ReviewReason, found: work.LandingEntry['found']): boolean {
   return kind === 'incomplete' && detail.startsWith(ONLY_COMMENTS) && (found?.verifiedBy?.length ?? 0) > 0;
 }

@@ -1,29 +1,29 @@
 /**
- * The text that an agent is given when it has to try again: which rules its change broke, what became of its edits, and the
- * exact output of the checks that refused it. Bounded; of long output it keeps the first failures and the last lines,
- * because the first failure is usually the cause and the last lines the summary. Only the agent's own failures are in it.
+ * Builds the feedback that an agent gets for a retry: which rules its change broke, what happened to its edits, and the output of
+ * the checks that rejected it. The text is bounded. Long output is reduced to the first failures, which usually show the cause,
+ * and the last lines, which have the summary. Checks that the change did not break are left out.
  */
 import { fromUtf8, utf8 } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 
 export interface FailureInput {
   readonly violations: readonly work.Violation[];
-  /** Verdicts on the refused tree. */
+  /** The check results for the rejected change. */
   readonly verdicts?: readonly work.CheckVerdict[];
-  /** Full output by check; where it is missing the verdict's tail is used. */
+  /** The full output of each check, by name. The `tail` of the verdict is used for a check that is missing here. */
   readonly outputs?: Readonly<Record<string, string>>;
-  /** Files on which the change and what landed meanwhile disagree. */
+  /** Files in which the change conflicts with changes that have landed since. */
   readonly conflicts?: readonly string[];
-  /** The edits of the refused attempt: still in the workspace, or taken back. Left out where that is not decided yet. */
+  /** Whether the rejected edits are still in the workspace or were reverted. Omitted if that is not decided yet. */
   readonly edits?: { readonly kept: boolean; readonly files: readonly string[] };
 }
 
-/** Bytes of UTF-8: what a record holds and what an argument of a command may carry without trouble. */
+/** The maximum size of the text in UTF-8 bytes. It fits in a record and in a command-line argument. */
 export const FAILURE_MAX = 16_384;
 const VIOLATIONS_SHOWN = 40;
 const FILES_SHOWN = 20;
-const CHECKS_SHOWN = 4; // with their output; a change that breaks more is told by the first ones
-const LEAD_LINES = 3; // before the first failure, for context
+const CHECKS_SHOWN = 4; // only this many failing checks have their output included
+const LEAD_LINES = 3; // lines of context before the first failure
 
 const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'green-turned-red': 'Fix the code so that the check passes again. Weakening the check holds the change for review.',
@@ -54,7 +54,7 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   forbidden: 'Undo the edits of files that the named policy does not let agents change.',
 };
 
-/** At most 16 KiB. Never throws. */
+/** Returns the feedback text, of at most 16 KiB. Never throws. */
 export function failureText(input: FailureInput): string {
   const { violations, verdicts = [], outputs = {}, conflicts = [], edits } = input;
   const parts: string[] = [];
@@ -76,7 +76,7 @@ export function failureText(input: FailureInput): string {
     .filter((verdict) => verdict.status !== 'green' && isNamed(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
   named.forEach((verdict, i) => {
-    // What an earlier check leaves unused goes to the later ones.
+    // The checks share the remaining space equally, and space that one does not use goes to the later ones.
     const room = Math.floor((FAILURE_MAX - sizeOf(text)) / (named.length - i));
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
     const how = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
@@ -89,7 +89,7 @@ export function failureText(input: FailureInput): string {
   return cut(text, FAILURE_MAX, 'start');
 }
 
-/** Whether the agent finds its earlier edits in the workspace. */
+/** Tells the agent whether its earlier edits are still in the workspace. */
 export function editsText(edits: { readonly kept: boolean; readonly files: readonly string[] }): string {
   if (edits.files.length === 0) return 'The workspace holds no earlier edit.';
   return edits.kept
@@ -102,21 +102,21 @@ function listed(files: readonly string[]): string {
   return shown.join(', ') + (files.length > shown.length ? ` and ${files.length - shown.length} more` : '');
 }
 
-/** `judge` and the checks of a task put the name of the check in front. */
+/** Whether a violation is about this check. The detail of such a violation starts with the check's name. */
 function isNamed(check: string, violations: readonly work.Violation[]): boolean {
   return violations.some((violation) => violation.detail.startsWith(check));
 }
 
-// Narrow on purpose: `0 failed` and `no errors` stand in the summary of a good run.
+// Matches a line that reports a failure. It is deliberately narrow, because passing runs print `0 failed` and `no errors`.
 const failing =
   /^\s{0,40}(not ok\b|FAIL(ED|URE)?\b|---\s?FAIL|[✗✖✕×]\s|●\s|E\s{2,}\S|\d{1,4}\)\s|Traceback\b|panicked at|thread '.{0,80}' panicked|error(\[|:|\s+TS)|[A-Za-z]{0,40}(Error|Exception)\b)|\b(AssertionError|error TS\d|: error\b)/;
 
-/** The first failures and the last lines, with a line between them that says how much is missing. */
+/** Shortens output to `max` bytes: the first failures and the last lines, with a marker that says how much was left out. */
 function excerpt(text: string, max: number): string {
   if (sizeOf(text) <= max) return text;
   const lines = text.split('\n');
   const first = lines.findIndex((line) => failing.test(line.slice(0, 400)));
-  const room = max - 60; // the line about what is missing, twice
+  const room = max - 60; // reserves space for two omission markers
   const last = cut(text, Math.floor(room / 2), 'end');
   const start = first < 0 ? 0 : Math.max(0, first - LEAD_LINES);
   const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
@@ -155,12 +155,12 @@ function sizeOf(text: string): number {
   return utf8(text).length;
 }
 
-/** The first or last `max` bytes, at the border of a character. */
+/** Returns the first or last `max` bytes of the text, without splitting a character. */
 function cut(text: string, max: number, keep: 'start' | 'end'): string {
   const limit = Math.max(0, max);
   const near = keep === 'start' ? text.slice(0, limit) : text.slice(Math.max(0, text.length - limit));
   const bytes = utf8(near);
-  if (bytes.length <= limit) return fromUtf8(bytes); // halves of characters became U+FFFD
+  if (bytes.length <= limit) return fromUtf8(bytes); // the round trip replaces a split surrogate pair with U+FFFD
   let from = keep === 'start' ? 0 : bytes.length - limit;
   let end = keep === 'start' ? limit : bytes.length;
   while (from < end && (bytes[from]! & 0xc0) === 0x80) from++;

@@ -1,7 +1,10 @@
-/** The reasons for review that a run asks for in addition to the usual ones: quarantine, and the flags that `hold:` names. */
+/**
+ * The optional reasons to hold a change for human review: quarantine (an agent's first changes always need review), and the kinds
+ * of flag that the `hold:` setting lists.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** For the change of an attempt that has just handed it in. */
+/** Returns these reasons for a change that was just collected from the agent's workspace. */
 export function screeningReasons(
   run: work.RunRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
@@ -13,7 +16,10 @@ export function screeningReasons(
   return [...[agent, ...coauthors].flatMap((name) => quarantineReason(run, tasks, name)), ...held];
 }
 
-/** An agent that steals a repair or an interrupted attempt hands in the edits of `source` with its own. */
+/**
+ * Returns the `coauthors` field for an attempt that starts from the edits of the earlier attempt `source`. The change will
+ * include the work of those agents, so quarantine must apply to them too.
+ */
 export function coauthorsField(
   run: work.RunRecord,
   agent: string,
@@ -27,9 +33,9 @@ export function coauthorsField(
 function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.TaskRecord>, name: string): work.ReviewReason[] {
   const { quarantine, agents } = run.spec;
   const agent = agents.find((each) => each.name === name);
-  // The programs of a goal are part of Skein or of the user's goal pack.
+  // Quarantine does not apply to a goal's own agents (those with `only`), which are part of Skein or of the user's goal pack.
   if (quarantine === undefined || agent?.only !== null) return [];
-  // The standing covers other runs only.
+  // `standing` is the agent's record from other runs, so add the changes that it has landed in this one.
   let accepted = agent.standing?.landed ?? 0;
   for (const { attempts } of tasks.values())
     accepted += attempts.filter(

@@ -1,4 +1,8 @@
-/** Reads the landing queue: which verdicts can be used, what may land now, and what a check or a landing is asked to do. */
+/**
+ * Queries over the landing queue, in which each change is applied on top of the one before it and checked before it lands. They
+ * determine which check results are still valid and what may land now, and build the payloads of checks and landings. The "tip"
+ * is the head of the run's branch.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Link } from './batches.ts';
 import { commitMessage } from './commit-message.ts';
@@ -8,15 +12,15 @@ import { attemptOf } from '../records.ts';
 import { mayInstallOnline, pendingReasons, reasonsOf } from './review.ts';
 import { checksToMend, tipBaselineOf } from './tip-baseline.ts';
 
-/** Of a task's text, this much is searched for the names of failing tests; a payload is stored as a record. */
+/** How much of a task's text is searched for the names of failing tests. It is bounded because payloads are stored as records. */
 const ASKED_CHARS_MAX = 16 * 1024;
 
-/** Tasks that have a landing entry, by position. */
+/** The tasks that have a landing entry, in queue order. */
 type Queue = readonly work.TaskRecord[];
 
 /**
- * Whether a change must be compared with exactly the tree before it. In a batch, one change could undo what another one repaired or
- * added, and nobody could say which of them a test verifies or a review is about.
+ * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another one repaired
+ * or added, and a verifying test or a review reason could not be attributed to one change.
  */
 export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { review = [], approval } = attemptOf(task, task.landing!);
@@ -26,31 +30,36 @@ export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   return task.spec.checks.length > 0 || task.spec.mends !== null || tipBaselineOf(run).failing.length > 0;
 }
 
-/** By the agent's diff or by the files that were regenerated with it. */
+/** Whether the agent's diff, or the files regenerated with it, may change how the checks run. */
 export function altersChecks(task: work.TaskRecord): boolean {
   return attemptOf(task, task.landing!).altersChecks === true || task.landing!.regeneration?.altersChecks === true;
 }
 
+/** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */
 export function pendingOf(run: work.RunRecord, task: work.TaskRecord): readonly work.ReviewReason[] {
   return pendingReasons(run, task.spec, attemptOf(task, task.landing!), task.landing!.found);
 }
 
+/** Returns all review reasons of a queued change. Once the change may land, all of them have been accepted. */
 export function acceptedOf(task: work.TaskRecord): readonly work.ReviewReason[] {
   return reasonsOf(attemptOf(task, task.landing!), task.landing!.found);
 }
 
-/** It was checked and cannot land as it is. */
+/** Whether the change was checked and cannot land, because it broke a rule or needs review. */
 export function isRed(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { stage, violations } = task.landing!;
   return stage === 'checked' && (violations.length > 0 || pendingOf(run, task).length > 0);
 }
 
-/** Its check compared it with verdicts that are no longer those of the tip, or had to wait for the changes that have landed since. */
+/**
+ * Whether a check result is out of date. Either it was compared with a baseline that is no longer the tip's, or the change was
+ * left untested because it had to wait for earlier changes (`early`), which have now landed.
+ */
 export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
   return against !== tipBaselineOf(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
 }
 
-/** Whether a change before it in the queue may ask for dependencies, which only the check of that change can fetch. */
+/** Whether an earlier change in the queue may add dependencies, which only the check of that change may fetch. */
 export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
   return queue.slice(0, queue.indexOf(task)).some(altersChecks);
 }
@@ -60,7 +69,10 @@ export function linkOf(run: work.RunRecord, task: work.TaskRecord, risk: (agent:
   return { stage: entry.stage, red: isRed(run, task), risk: risk(attemptOf(task, entry).agent), alone: isAlone(run, task) };
 }
 
-/** Everything up to this task may land: its tree passed and it stands, over those before it, on the tip. */
+/**
+ * Returns the last task of the longest prefix of the queue that may land now, or null. The task's check has passed, and the
+ * commits up to it form an unbroken chain from the tip.
+ */
 export function lastGreen(run: work.RunRecord, queue: Queue): work.TaskRecord | null {
   let green: work.TaskRecord | null = null;
   let onto = run.tip;
@@ -75,7 +87,7 @@ export function lastGreen(run: work.RunRecord, queue: Queue): work.TaskRecord | 
   return green;
 }
 
-/** The check of `task`, whose tree holds the landed tasks among `tasks` and everything before it in the queue. */
+/** Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes before it in the queue. */
 export function checkPayload(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -89,7 +101,8 @@ export function checkPayload(
   const { given, title, text } = task.spec;
   const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, ASKED_CHARS_MAX) } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
-  const claims = task.addedBy === undefined ? task.spec.claims : []; // a check uses claims only to waive a review
+  // A check uses claims only to waive review, which a task added to a live run may not do.
+  const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
     run: spec.run,
@@ -107,7 +120,7 @@ export function checkPayload(
     serial: baseline!.serial,
     sandbox: spec.sandbox,
     guards,
-    // A run that only looks for work has no agent to pay and nobody to ask.
+    // Unusable checks hold changes for review only in a run with user-written (`given`) tasks. Other runs are unattended.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
     installOnline: installsOnline(run, tasks, queue, task),
     ...(isAlone(run, task)
@@ -116,7 +129,7 @@ export function checkPayload(
   };
 }
 
-/** Whether the dependencies of the composed tree of `task` may be fetched from the network. */
+/** Whether the dependencies of the tree that includes `task` may be fetched from the network. */
 export function installsOnline(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -124,22 +137,23 @@ export function installsOnline(
   task: work.TaskRecord,
 ): boolean {
   const attempt = attemptOf(task, task.landing!);
-  // Permission that an earlier task had covers the dependencies of that task, not new ones.
+  // An earlier task's permission covers the dependencies that it added, but not new ones.
   const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
   return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
 
-/** The own checks of these tasks, each command once. */
+/** Returns the task-specific checks of these tasks, without duplicates. As "guards" they must keep passing for later changes. */
 export function guardsOf(tasks: readonly work.TaskRecord[]): NonNullable<work.CheckPayload['guards']> {
   const owners = new Map(tasks.flatMap(({ spec }) => spec.checks.map((command) => [command, spec.id] as const)));
   return [...owners].map(([command, task]) => ({ task, command }));
 }
 
+/** Whether a landed task was permitted to install its dependencies from the network. */
 export function tipInstallsOnline(tasks: readonly work.TaskRecord[]): boolean {
   return tasks.some(({ installOnline }) => installOnline === true);
 }
 
-/** The commits of a batch with their final messages. The verdicts are those of its last tree. */
+/** Returns the commits of a batch with their final messages. All of them carry the check results of the batch's last commit. */
 export function chainOf(run: work.RunRecord, batch: Queue): work.LandPayload['chain'] {
   const { verdicts } = batch.at(-1)!;
   return batch.map((task, at) => {
@@ -154,4 +168,5 @@ export function chainOf(run: work.RunRecord, batch: Queue): work.LandPayload['ch
   });
 }
 
+/** The evidence of a commit that was checked only as part of a batch. */
 const NOTHING_OWN = { verifiedBy: [], accepted: [] } as const;

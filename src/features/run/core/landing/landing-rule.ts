@@ -1,6 +1,7 @@
 /**
- * The landing rule: compares the verdicts of a candidate with those of the baseline and says what rejects it. Tests that are
- * missing or skipped reject nothing: see test-review.ts. It runs no check and never throws.
+ * The landing rule: compares the check results (verdicts) of a change with those of the baseline, and returns the violations that
+ * reject it. The status `green` means passed and `red` means failed. Missing or skipped tests never reject a change;
+ * test-review.ts holds it for review instead. These functions run no check and never throw.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { describeResult, newResults } from './scanner-results.ts';
@@ -8,9 +9,10 @@ import { pairTests } from './test-names.ts';
 import { Violations } from '../screening/violations.ts';
 
 /**
- * The regressions of the candidate against the baseline. `unstable` names what disagreed between two runs of the same tree: tests, as
- * `check: test` or `test`, and checks that name no tests. Their failures do not count. `mends` names checks that must be better than
- * before.
+ * Returns the regressions of the candidate against the baseline.
+ *
+ * `unstable` lists what is flaky, meaning that it differed between two runs of the same tree: tests, as `check: test` or `test`,
+ * and whole checks if they name no tests. Their failures are ignored. `mends` lists the checks that the change must improve.
  */
 export function judge(
   baseline: readonly work.CheckVerdict[],
@@ -28,7 +30,7 @@ export function judge(
       found.add('not-mended', `${check}: no failing test was fixed and no finding was removed`);
   }
   for (const before of baseline) {
-    // A check without a result at the baseline has nothing to lose; it is reported as unusable.
+    // A check without a result at the baseline cannot regress. It is reported separately as unusable.
     if (before.status === 'unavailable' || before.status === 'timed-out') continue;
     const after = now.get(before.check);
     if (after === undefined) found.add('check-could-not-run', `${before.check} was not run`);
@@ -41,7 +43,7 @@ export function isUnstable(check: string, test: string, unstable: ReadonlySet<st
   return unstable.has(test) || unstable.has(`${check}: ${test}`);
 }
 
-/** The runner's own counts, else those of the named tests; null when the output has neither. */
+/** Returns the test counts that the runner reported, or else counts the named tests. Returns null if the output has neither. */
 export function countsOf({ tests, counts }: work.CheckVerdict): work.CheckVerdict['counts'] {
   if (counts !== null || tests === null) return counts;
   const count = (wanted: work.TestState): number => Object.values(tests).filter((state) => state === wanted).length;
@@ -58,21 +60,21 @@ function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: Rea
     );
   const how = after.status === 'timed-out' ? 'timed out' : `exit code ${after.exitCode ?? 'none'}`;
   const ending = `${check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`;
-  // The cause of a crash comes first and alone: the tests that did not run because of it say nothing more.
+  // After a crash or timeout, report only its cause. Listing the tests that did not run would add nothing.
   if (after.status === 'timed-out' || hasCrashed(before, after))
     return found.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', ending);
   if (before.tests === null || after.tests === null) compareCounts(before, after, shaky, found);
   else compareTests(before, after, shaky, found);
-  // Warnings of a check that passes are the repository's own choice.
+  // If the check passes, the repository tolerates its warnings, so new ones are not violations.
   if (after.status === 'green') return;
   for (const finding of addedFindings(before, after)) found.add('finding-added', `${check}: ${finding}`);
-  // Red may come from unstable tests alone; a check as a whole is excused only where it names no tests.
+  // Excuse the failure if only flaky tests failed. A whole check counts as flaky only if it names no tests.
   const excused = before.tests === null ? shaky.has(check) : onlyUnstableFailed(after, shaky);
-  // A scanner's findings have said it all.
+  // A scanner's failure is already reported through its findings.
   if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0) found.add('green-turned-red', ending);
 }
 
-/** Tests passed before, and now the check is red and none runs, or more of them fail to compile or load (its findings). */
+/** Whether the check used to pass some tests, and now fails with no test run or with new compile or load errors (`findings`). */
 function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolean {
   if (after.status !== 'red' || (countsOf(before)?.passed ?? 0) === 0) return false;
   const counts = countsOf(after);
@@ -88,13 +90,14 @@ function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, shaky
   }
 }
 
-/** For runners whose output names no tests: no more may fail than before. */
+/** Compares runners whose output has only counts: no more tests may fail than before. */
 function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
   const [was, is] = [countsOf(before), countsOf(after)];
   if (was === null || is === null || shaky.has(before.check) || onlyUnstableFailed(after, shaky)) return;
   if (is.failed > was.failed) found.add('test-failed', `${before.check}: ${is.failed - was.failed} more tests fail`);
 }
 
+/** Returns the findings that are new. Each earlier finding accounts for one identical finding. */
 function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
   if (before.sarif !== undefined && after.sarif !== undefined)
     return newResults(before.sarif.results, after.sarif.results).map(describeResult);
@@ -112,7 +115,7 @@ function onlyUnstableFailed(after: work.CheckVerdict, shaky: ReadonlySet<string>
   return failed.length > 0 && failed.every(([test]) => isUnstable(after.check, test, shaky));
 }
 
-/** Red that became green, fewer tests that fail, fewer findings, or tests that pass where none could run. */
+/** Whether a check improved: it now passes, has fewer failing tests or findings, or has passing tests where none could run. */
 function isBetter(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
   if (after.status === 'green' && before.status !== 'green') return true;
   if (after.status !== 'red' && after.status !== 'green') return false;

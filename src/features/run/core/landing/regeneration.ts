@@ -1,6 +1,7 @@
 /**
- * Derived files in the landing queue. They are regenerated when a change is composed, so the tree that is checked and lands has them.
- * A change on which the command failed is checked without its output, and is then rejected or held.
+ * Handles derived files in the landing queue. The run's `regenerate` command rewrites them when a change is applied to the queue,
+ * so the tree that is checked and lands includes them. If the command fails, the change is checked without its output, and is
+ * then rejected or held for review.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../record-size.ts';
@@ -13,10 +14,12 @@ export const UNDONE: work.Violation = {
   detail: 'the change edits only derived files, and regenerating them undoes it: edit their sources',
 };
 
-/** Leaves most of the failure text to the checks. */
+/** The characters of the command's output to report. This leaves most of the failure text for the output of the checks. */
 const OUTPUT_MAX = 4096;
 
-/** The command may need dependencies that only the check of an earlier change can fetch. */
+/**
+ * Whether regeneration must wait, because the command may need dependencies that only the check of an earlier change can fetch.
+ */
 export function mustWaitToRegenerate(run: work.RunRecord, queue: readonly work.TaskRecord[], task: work.TaskRecord): boolean {
   return run.spec.regenerate !== undefined && !mayInstallOnline(run, null) && waitsForInstall(queue, task);
 }
@@ -38,7 +41,10 @@ export function regeneratePayload(
   };
 }
 
-/** The result of a check, with a violation if the change broke the command, and reasons for review if it fails anyway or its output gave some. */
+/**
+ * Adds the outcome of regeneration to a check result. A change that broke the command gets a violation. It needs review if the
+ * command fails without the change too, or if screening flagged the regenerated files.
+ */
 export function withRegeneration(result: work.CheckResult, { regeneration }: work.LandingEntry): work.CheckResult {
   if (regeneration?.review !== undefined) return { ...result, review: [...regeneration.review, ...(result.review ?? [])] };
   if (regeneration?.failed === undefined) return result;

@@ -1,15 +1,21 @@
-/** Which reasons keep a change from landing unattended, after `allow:` and a person's approval are applied. */
+/**
+ * Determines which review reasons keep a change from landing unattended, after the `allow:` setting and a person's approval are
+ * applied.
+ */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
 import { isDisproved } from './completion.ts';
 
-const REASONS_MAX = 30; // listed from one source; a record holds those of several attempts
+const REASONS_MAX = 30; // per source, such as a diff or a check; a record stores the reasons of several attempts
 const DETAIL_MAX = 500;
-const APPROVED_MAX = 100; // more than one check can ask about; an older reason that comes back is asked about again
+const APPROVED_MAX = 100; // more than one check can report; an older reason that recurs needs approval again
 
-/** Rivals compete unattended, so a candidate that would need review is refused and the next one gets its turn. */
+/**
+ * The violation that each kind of review reason becomes when several agents compete on a task. Such tasks run unattended, so a
+ * change that would need review is rejected, and the next candidate is tried.
+ */
 const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = {
   'lock-file': 'lock-file',
   dependency: 'lock-file',
@@ -34,23 +40,28 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   'special-case': 'forbidden',
   incomplete: 'not-mended',
 };
-/** A change has at most one reason of these kinds, and its wording may differ from one check to the next. */
+/**
+ * A change has at most one reason of each of these kinds. Its wording may differ between checks, so only the kind is compared.
+ */
 const SINGLE_KINDS: ReadonlySet<work.ReviewKind> = new Set(['regeneration']);
 
-/** `task` null: for every task of the run. */
+/** Whether `allow:` lets this kind of change land without review. If `task` is null, only the run's setting is considered. */
 export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind: work.ReviewKind): boolean {
   const allowed = [...(run.spec.allow ?? []), ...(task?.allow ?? [])];
-  // A new dependency changes the lock file too.
+  // Allowing dependencies implies allowing the lock file, because a new dependency changes it.
   return allowed.includes(kind) || (kind === 'lock-file' && allowed.includes('dependency'));
 }
 
-/** Every reason for review of a change, allowed or not: those of its diff, its reviewer and its check. */
+/**
+ * Returns every review reason of a change, allowed or not: those from its diff, from the reviewer agent and from its check
+ * (`found`).
+ */
 export function reasonsOf(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
   const all = [...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)), ...(found?.review ?? [])];
   return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
 }
 
-/** The reasons that nobody has accepted. A change that could not be tested is held whatever was allowed or approved. */
+/** Returns the reasons that are neither allowed nor approved. A change that could not be tested is always held. */
 export function pendingReasons(
   run: work.RunRecord,
   task: work.TaskSpec,
@@ -64,7 +75,7 @@ export function pendingReasons(
   return found?.untested === undefined ? pending : [{ kind: 'dependency', detail: `untested: ${found.untested}` }, ...pending];
 }
 
-/** The approval of a change once a person has accepted these reasons too. */
+/** Returns the attempt's approval, extended by the `reasons` that the person `by` has just accepted. */
 export function approvalOf(
   attempt: work.AttemptRecord,
   by: string,
@@ -74,12 +85,15 @@ export function approvalOf(
   return { by, reasons: [...earlier, ...reasons].slice(-APPROVED_MAX) };
 }
 
-/** Whether the dependencies that this change asks for may be fetched from the network. */
+/** Whether the dependencies that this change adds may be fetched from the network. */
 export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null, attempt?: work.AttemptRecord): boolean {
   return run.spec.setup !== null || isAllowed(run, task, 'dependency') || attempt?.approval !== undefined;
 }
 
-/** Shortens a list for a record. The rest is counted by kind, with a hash, so that an approval covers exactly what was found. */
+/**
+ * Shortens a list of reasons to fit in a record. The omitted ones are counted by kind and hashed, so that an approval covers
+ * exactly what was found.
+ */
 export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly work.ReviewReason[] {
   const rest = reasons.slice(REASONS_MAX);
   const counted = [...new Set(rest.map(({ kind }) => kind))].map((kind) => {
@@ -101,7 +115,7 @@ function isSame(a: work.ReviewReason, b: work.ReviewReason): boolean {
   return a.kind === b.kind && (a.detail === b.detail || SINGLE_KINDS.has(a.kind));
 }
 
-/** The reasons as they are written to the ledger. */
+/** Converts reasons to the form in which the ledger stores them. */
 export function reasonsAsJson(reasons: readonly work.ReviewReason[]): Json {
   return reasons.map(({ kind, detail }) => ({ kind, detail }));
 }

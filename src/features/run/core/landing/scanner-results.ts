@@ -1,16 +1,22 @@
-/** Compares the SARIF results of a change with those of the baseline. Line numbers never take part. */
+/**
+ * Compares the SARIF results (findings of a static analysis tool) of a change with those of the baseline. Line numbers are
+ * ignored, because any edit shifts them.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 
 type Result = work.ScannerResult;
 
-/** From the surest match to the weakest: the same line, a line that moved to another file, an edited line. Null matches nothing. */
+/**
+ * Keys by which results are matched, from strictest to loosest: the same source line, a line that moved to another file, and an
+ * edited line. A null key matches nothing.
+ */
 const IDENTITIES: readonly ((result: Result) => string | null)[] = [
   ({ path, text, code }) => `${path}\0${text}\0${code}`,
   ({ text, code }) => (code === '' ? null : `${text}\0${code}`),
   ({ path, text }) => `${path}\0${text}`,
 ];
 
-/** Each result of `before` accounts for at most one of `after`. */
+/** Returns the results that only `after` has. Each result of `before` accounts for at most one of `after`. */
 export function newResults(before: readonly Result[], after: readonly Result[]): readonly Result[] {
   let [old, added] = [before, after];
   for (const identity of IDENTITIES) [old, added] = [without(old, added, identity), without(added, old, identity)];
@@ -21,7 +27,9 @@ export function describeResult({ path, line, text }: Result): string {
   return path === '' ? text : `${path}${line > 0 ? `:${line}` : ''}: ${text}`;
 }
 
-/** A suppressed result passes the scanner, so a new one needs review, however it was suppressed. */
+/**
+ * Returns a review reason for each newly suppressed result. A suppressed result passes the scanner, however it was suppressed.
+ */
 export function newSuppressions(before: work.CheckVerdict | null, after: work.CheckVerdict | null): work.ReviewReason[] {
   if (after?.sarif === undefined || before?.sarif === undefined) return [];
   return newResults(before.sarif.suppressed, after.sarif.suppressed).map((result) => ({

@@ -1,4 +1,7 @@
-/** What the English words of a task say about when it is done. A wrong guess costs a review at most: it never rejects a change. */
+/**
+ * Heuristics that infer from a task's English title and text whether a change completes it. A wrong guess can hold a change for
+ * review, but never rejects it.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { baseName } from '../screening/file-roles.ts';
 import { countsOf, isUnstable } from './landing-rule.ts';
@@ -8,13 +11,14 @@ export type Wording = Pick<work.TaskSpec, 'title' | 'text'>;
 
 const COMMENTS =
   /\b(?:comment(?:s|ed|ing)?|doc(?:string|block)s?|(?:js|ts|java|go|rust|php)docs?|typos?|misspell\w*|spell\w*)\b/i;
+/** Matches titles that ask for documentation or wording changes. */
 const PROSE =
   /\b(?:doc(?:s|ument\w*)?|grammar|(?:re)?word(?:s|ing)?|(?:re)?phras\w+|punctuation|capitali[sz]\w+|clarif\w+|explain\w*|explanations?|describe|descriptions?|annotat\w+|mention\w*|say (?:what|why|how)|notes?|examples?|readme|changelog|licen[sc]\w+|copyright|spdx|credits?|attributions?|deprecat\w+|(?:broken|dead|fix|update)\b.{0,40}\b(?:links?|urls?|references?|years?))\b/i;
-/** Titles that ask for no particular behaviour. */
+/** Matches titles of maintenance tasks, which ask for no change in behaviour. */
 const UPKEEP =
   /^(?:chore|ci|style|lint|nit|minor|misc|tidy|polish|tweak|clean ?up|cosmetic|format|reformat|fmt|gofmt|prettier)\b|^update \S+\.\w+(?: \(#\d+\))?$|\b(?:whitespace|blank lines?|newlines?|formatting|lint(?:er|ing)?|clippy|directives?|pragmas?|pep ?8|flake8|mypy|sonar\w*|warnings?|todos?|fixmes?|(?:file|licen[sc]e) headers?)\b/i;
 
-/** Whether editing comments may be all that the task wants. `addsTodo`: the change leaves a note that work is still open. */
+/** Whether a change to comments alone could complete the task. `addsTodo` is true if the change adds a note that work remains. */
 export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean): boolean {
   if (addsTodo)
     return /\b(?:add|leave|put|write|insert|mark)\b.{0,40}\b(?:todo|fixme|xxx|comment|note)s?\b|^docs?\b|^document\b/i.test(
@@ -24,14 +28,18 @@ export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean)
   return COMMENTS.test(text) || /^\s*(?:document|explain|describe|clarify)\b/i.test(text);
 }
 
-/** A sentence that names a test in order to leave it out of the task. */
+/** Matches a sentence that names a test only to exclude it from the task. */
 const EXCUSES =
   /\b(?:ignore|unrelated|out of scope|known (?:failure|to fail)|(?:may|can|will) (?:still|keep|stay) fail\w*|leave\b.{0,200}\b(?:alone|failing|as is)|(?:do not|don't|no need to) (?:fix|worry))\b/i;
 const REPAIRS_TESTS =
   /\b(?:fix|repair)\b.{0,30}\b(?:failing|broken|red) (?:\w+ )?tests?\b|^(?:fix|repair) (?:the |all )*tests?$|\b(?:make|get)\b.{0,60}(?:\b|_)tests?\b.{0,30}\b(?:pass|passing|green)\b/i;
+/** The most tests of one check that get their own review reason. */
 const TESTS_NAMED = 5;
 
-/** Reasons to hold a change that leaves failing what its task names: a test, a test file, or "the failing tests" and none is repaired. */
+/**
+ * Returns review reasons if something that the task names still fails after the change: a test or a test file. A task to "fix the
+ * failing tests" gets a reason if none was repaired. Tests in `unstable` are flaky and are ignored.
+ */
 export function stillFailing(
   task: Wording,
   checks: readonly { readonly before: Failing; readonly after: Failing }[],
@@ -74,9 +82,9 @@ export function stillFailing(
 
 type Failing = work.CheckVerdict & { readonly failing?: readonly string[] };
 
-/** A title that is one ordinary word, such as `add`, counts only in quotes or beside the word "test". */
+/** Whether the text mentions the test. A one-word title such as `add` counts only in quotes, next to "test" or before "fails". */
 function namesTest(words: string, title: string): boolean {
-  // Go names a subtest `TestParse/empty`.
+  // Go names a subtest `TestParse/empty`, so a mention of the parent test counts too.
   const [parent = ''] = /^Test\w+(?=\/)/.exec(title) ?? [];
   if (/\S[ _]\S|^[Tt]est[A-Z\d]/.test(title)) return hasWords(words, title) || (parent !== '' && hasWords(words, parent));
   const forms = [
@@ -91,6 +99,7 @@ function namesTest(words: string, title: string): boolean {
   return title !== '' && forms.some((form) => hasWords(words, form));
 }
 
+/** Whether `part` occurs in `text` as whole words, ignoring case. */
 function hasWords(text: string, part: string): boolean {
   const [lower, wanted] = [text.toLowerCase(), part.toLowerCase()];
   for (let at = lower.indexOf(wanted); at >= 0; at = lower.indexOf(wanted, at + 1))

@@ -1,6 +1,7 @@
 /**
- * Pairs the tests of two runs. A name that differs only in numbers (lines, timings, ports), ids, temporary paths, parameters or the
- * file that holds it is the same test. Pairs are one to one, so a test that is lost among similar ones is still missed.
+ * Pairs the tests of two runs of a check. Two names denote the same test if they differ only in numbers (lines, timings, ports),
+ * ids, temporary paths, parameters or the containing file. Pairing is one to one, so the removal of one of several similar tests
+ * is still detected.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
@@ -17,7 +18,7 @@ export interface TestPair {
 
 type Tests = work.CheckVerdict['tests'];
 
-/** The tests of `before` in their order, then the new ones. O(tests). */
+/** Returns the tests of `before` in their order, each with its match, followed by the new tests. Runs in linear time. */
 export function pairTests(before: Tests, after: Tests): TestPair[] {
   const earlier = listOf(before);
   const partners = new Map<NamedTest, NamedTest>();
@@ -44,7 +45,7 @@ export function pairTests(before: Tests, after: Tests): TestPair[] {
   ];
 }
 
-/** The name of a test as its source has it: without its file, package, class, suites and parameters. */
+/** Returns the name of a test as written in its source, without its file, package, class, suites and parameters. */
 export function titleOf(name: string): string {
   return name
     .split(/ > | › |::/)
@@ -52,7 +53,7 @@ export function titleOf(name: string): string {
     .replaceAll(/^\S+ (?=Test)|^(?:[\w$]+\.)+[A-Z][\w$]*[.#](?=\w)|(?:\(\))?\[.*\]$|\(\)$| \(\d+\)$/g, '');
 }
 
-/** From strict to loose. Among similar names, tests in the same state are paired first. */
+/** Keys by which tests are matched, from strictest to loosest. Among similar names, tests in the same state are paired first. */
 const KEYS: readonly ((test: NamedTest) => string)[] = [
   ({ name }) => name,
   ({ name, state }) => `${state} ${shapeOf(name)}`,
@@ -64,6 +65,7 @@ function listOf(tests: Tests): NamedTest[] {
   return Object.entries(tests ?? {}).map(([name, state]) => ({ name, state }));
 }
 
+/** Masks the parts of a test name that vary between runs: duplicate counters, parameters, temporary paths, ids and numbers. */
 function shapeOf(name: string): string {
   return name
     .replace(/ \(\d+\)$/, '')
@@ -72,7 +74,7 @@ function shapeOf(name: string): string {
     .replaceAll(/\b(?:0x[0-9a-f]+|[0-9a-f]{8}[0-9a-f-]*)\b|\d+(?:\.\d+)?/gi, '#');
 }
 
-/** `a.test.js > name`, `a.py::name`, `src/a.rs - name`, and Rust's `module::tests::name`. */
+/** Strips the location from names such as `a.test.js > name`, `a.py::name`, `src/a.rs - name` and `module::tests::name`. */
 function withoutFile(name: string): string {
   return name.replace(/^\S+\.\w+(?: > |::| - )|^(?:\w+::)+/, '');
 }

@@ -1,6 +1,7 @@
 /**
- * What the verdicts of one check say about a change that broke no rule: which tests it removed, skipped or weakened, and which tests
- * show that it does something. It runs no check and never throws.
+ * Analyses the results of one check for a change that broke no rule: which tests the change removed, skipped or weakened, and
+ * which tests prove that it has an effect. The status `green` means passed and `red` means failed. These functions run no check
+ * and never throw.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
@@ -8,21 +9,23 @@ import { clip } from '../record-size.ts';
 import { countsOf, isUnstable, judge } from './landing-rule.ts';
 import { pairTests } from './test-names.ts';
 
-/** The same check on up to three trees. */
+/** The results of one check on up to three trees. */
 export interface CheckHistory {
+  /** The result without the change. */
   readonly before: work.CheckVerdict;
-  /** null: the change removes the check. */
+  /** The result with the change, or null if the change removes the check. */
   readonly after: work.CheckVerdict | null;
-  /** The previous tests on the new code; null when the change edits none, or they were not run. */
+  /** The result of the old tests on the new code, or null if the change edits no test or they were not run. */
   readonly previous: work.CheckVerdict | null;
 }
 
-/** All that shows that a check without named tests ran to its end. */
+/** A success message, which is the only sign that a check without test names or counts ran to completion. */
 const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 
 /**
- * Tests that no longer run. `isClaimed` says whether the task names the file of a test (of every edited test, for null): such a test
- * may go if its previous version still passes.
+ * Returns review reasons for tests that no longer run. `isClaimed` tells whether the task's claims (the paths that it may change)
+ * name the file of a test, or the files of all edited tests if it is given null. Such a test may be removed if its old version
+ * still passes.
  */
 export function lostTests(
   { before, after, previous }: CheckHistory,
@@ -70,8 +73,9 @@ export function lostTests(
 }
 
 /**
- * How the previous version of the tests fails on the new code, one line each. `sameSettings`: the check's scripts and configuration
- * are unchanged, so a coverage threshold that the previous tests miss only shows that the new code needs the new tests.
+ * Describes how the old version of the tests fails on the new code, one line per failure. `unstable` lists flaky tests.
+ * `sameSettings` is true if the check's scripts and configuration are unchanged. A missed coverage threshold is then ignored,
+ * because it only shows that the new code needs the new tests.
  */
 export function previousFailures(
   { before, after, previous }: CheckHistory,
@@ -109,10 +113,13 @@ export function previousFailures(
   return (still?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
 }
 
-/** Characters of test names in one reason, which is clipped at 500. */
+/** The characters of test names in one review reason. The whole reason is clipped at 500. */
 const NAMES_CHARS_MAX = 200;
 
-/** One reason for all of these tests. Those that do not fit are counted and hashed, so that an approval covers exactly this set. */
+/**
+ * Formats one reason for all these tests. Names that do not fit are counted and hashed, so that an approval covers exactly this
+ * set.
+ */
 function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
   if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
   const sorted = tests.toSorted();
@@ -123,16 +130,17 @@ function oneReason(tests: readonly string[], sentence: (names: string) => string
   return [sentence(rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`)];
 }
 
+/** Evidence that a change has an effect, from the check results without it (`old`) and with it (`now`). */
 export interface Proof {
   /** Tests that fail in `old` and pass in `now`. */
   readonly tests: readonly string[];
   /** Tests that pass in `now` and did not compile or load in `old`. */
   readonly unloadable: readonly string[];
-  /** True when a check that names no tests went from red to green. */
+  /** True if a check that names no tests went from failing to passing. */
   readonly whole: boolean;
 }
 
-/** What a check shows between a run on the old code and a run of the same tests on the new code. */
+/** Compares a run of the tests on the old code with a run of the same tests on the new code. */
 export function proofOf(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
   const shaky = new Set(unstable);
   const { check } = now;
@@ -152,13 +160,14 @@ export function proofOf(old: work.CheckVerdict, now: work.CheckVerdict, unstable
 const COVERAGE =
   /coverage[^\n]{0,120}(?:threshold|not met|not meet|not reached|fail-under)|incomplete \w+ coverage|coverage incomplete/i;
 
+/** Whether a check failed only because of a coverage threshold, with all tests passing. */
 export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
   const counts = countsOf(verdict);
   const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
   return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);
 }
 
-/** The state in `other` of each test of `before`, by its name in `before`. */
+/** Maps the name of each test in `before` to the state of its counterpart in `other`. */
 function statesIn(before: work.CheckVerdict, other: work.CheckVerdict | null): Map<string, work.TestState> {
   return new Map(
     pairTests(before.tests, other?.tests ?? null).flatMap((pair) =>

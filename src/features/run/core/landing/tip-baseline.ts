@@ -1,10 +1,16 @@
-/** The verdicts that a change is compared with. They advance with each landing, so that no task can undo an earlier one. */
+/**
+ * Tracks the check results of the tip (the head of the run's branch), with which each change is compared. They advance with every
+ * landing, so that no task can undo an earlier one. An "unusable" check cannot judge changes, for example because it does not
+ * run.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** A title such as "Fix the failing tests". A wrong guess is safe: such a task lands only if the check gets better. */
+/**
+ * Matches a title such as "Fix the failing tests". A wrong guess is safe, because such a task lands only if the check improves.
+ */
 const REPAIRS_CHECKS = /\b(?:fix|repair|unbreak|restore|make|get)\b.{0,80}\b(?:tests?|checks?|build|lint|linter|ci)\b/i;
 
-/** Only for a run whose baseline is known. */
+/** Returns the check results of the tip. The run's baseline checks must have finished. */
 export function tipBaselineOf(run: work.RunRecord): work.TipBaseline {
   return run.tipBaseline ?? measured(run.baseline!);
 }
@@ -13,7 +19,7 @@ export function measured({ blob, verdicts, unusable = [] }: work.BaselineResult)
   return { blob, failing: failingOf(verdicts), unusable };
 }
 
-/** The baseline once a tree with these verdicts has landed. */
+/** Returns the new baseline after a change with these verdicts has landed. */
 export function advanced(
   before: work.TipBaseline,
   next: NonNullable<work.CheckResult['next']>,
@@ -30,12 +36,15 @@ export function advanced(
   return { blob: next.blob, failing: failingOf(verdicts), unusable };
 }
 
-/** The checks that this task's change must improve. */
+/**
+ * Returns the checks that this task's change must improve. `task.mends` names one explicitly, and `given` marks a user-written
+ * task.
+ */
 export function checksToMend(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
   if (!task.given) return task.mends === null ? [] : [task.mends];
   const { failing, unusable } = tipBaselineOf(run);
   const specs = run.spec.checks.filter(({ name }) => failing.includes(name));
-  // An earlier task may have repaired the named check already; then there is nothing left to improve.
+  // An earlier task may already have repaired the named check, which leaves nothing to improve.
   if (task.mends !== null)
     return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);
   const broken = specs.filter(({ name }) => unusable.some(({ check }) => check === name));
@@ -44,8 +53,9 @@ export function checksToMend(run: work.RunRecord, task: work.TaskSpec): readonly
 }
 
 /**
- * The tasks that no agent is paid for while a check cannot judge changes: all given ones, except those that repair such a check or
- * allow it, and what these need. `tasks` is in scheduling order.
+ * Returns the ids of the tasks that must not start while a check is unusable, so that no money is spent on changes that cannot be
+ * judged. These are all user-written tasks, except those that repair or allow such a check, and their dependencies. `tasks` must
+ * be in scheduling order.
  */
 export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
   const { unusable } = tipBaselineOf(run);
