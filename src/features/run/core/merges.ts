@@ -1,11 +1,14 @@
 /**
- * The rules for a follow-up task that merges another commit into the run's branch. Its first attempt is git's own merge and costs
- * nothing. Its agent starts only for conflicts, failing checks or a reply.
+ * The rules for a follow-up task that merges another commit into the run's branch. Its first attempt is a plain git merge, which
+ * costs nothing. An agent starts only if there are conflicts, failing checks or a reply.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { clip } from './record-size.ts';
 
-/** A check compares a merge with the other commit, so it also finds these for what the run's tasks did earlier. */
+/**
+ * Review reasons about tests. A merge is compared with the other commit, so its check also reports these for changes that the run
+ * has already landed.
+ */
 const ABOUT_TESTS: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'skipped-test', 'edited-test', 'suppression']);
 const TITLE_MAX = 500;
 const PATH_MAX = 300;
@@ -14,24 +17,25 @@ export function hasMerge({ merge, merges = [] }: work.TaskRecord, id: string): b
   return merge?.id === id || merges.some((request) => request.id === id);
 }
 
-/** The claims of a merge are those of all tasks: see `mergeClaims`. */
+/** Derives the spec of the merge task from that of the original task. Its claims are computed later by `mergeClaims`. */
 export function mergeSpec(first: work.TaskSpec): work.TaskSpec {
   return { ...first, title: clip(`Merge newer commits: ${first.title}`, TITLE_MAX), claims: [] };
 }
 
+/** Returns the paths that a merge may change: the union of the claims of the landed tasks. An empty list means any path. */
 export function mergeClaims(tasks: readonly work.TaskRecord[]): string[] {
   const own = tasks.filter(({ state, merge }) => state === 'landed' && merge === undefined).map(({ spec }) => spec.claims);
   return own.some((claims) => claims.length === 0) ? [] : [...new Set(own.flat())];
 }
 
-/** Whether the next attempt is git's. `isAsked`: a person's reply or edits are waiting. */
+/** Whether the next attempt is a git merge without an agent. `isAsked` is true if a person's reply or edits are waiting. */
 export function mergesAutomatically({ merge, attempts }: work.TaskRecord, isAsked: boolean): boolean {
   if (merge?.prepared === undefined) return merge !== undefined;
   const last = attempts.at(-1);
   return !isAsked && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
 }
 
-/** Of the reasons for review that a check found, those that are not about work which has landed. */
+/** Filters the review reasons from a merge's check, dropping those that concern changes which have already landed. */
 export function ownReasons(
   tasks: Iterable<work.TaskRecord>,
   reasons: readonly work.ReviewReason[],
@@ -43,7 +47,7 @@ export function ownReasons(
   return reasons.filter((reason) => (altersChecks || !ABOUT_TESTS.has(reason.kind)) && !isAccepted(reason));
 }
 
-/** What the agent is told; null for a task that is not a prepared merge. */
+/** Returns the agent's instructions for a merge, or null if the task is not a merge that git has already attempted. */
 export function mergeText({ merge }: work.TaskRecord): string | null {
   if (merge?.prepared === undefined) return null;
   const { onto, conflicts, conflictsTotal } = merge.prepared;

@@ -1,4 +1,7 @@
-/** What the outcome of an activity means for a task, and how it is described. */
+/**
+ * Interprets the outcomes of a run's activities: what an agent is charged, whether a retry can help, and the message for the
+ * user.
+ */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -6,7 +9,7 @@ import type { Outcome } from '../../../core/ports/index.ts';
 import { wordsOfOver } from '../../../core/budget/allowance.ts';
 import { clip } from './record-size.ts';
 
-/** These programs report what they cost. */
+/** The output formats of the agent programs that report their cost. */
 const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl', 'pi-jsonl'];
 
 export type Spending = Pick<
@@ -14,7 +17,10 @@ export type Spending = Pick<
   'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'
 >;
 
-/** What an interrupted program is charged: what it reported, or its whole reservation if it used tokens that it never priced. */
+/**
+ * Returns the charge for an interrupted agent. It is the cost reported so far (`metered`), or the whole reserved `budget` if the
+ * agent used tokens but was stopped before it could report their cost.
+ */
 export function interruptedSpending(
   agent: work.AgentSpec | undefined,
   metered: work.TaskRecord['metered'],
@@ -27,17 +33,20 @@ export function interruptedSpending(
   return { cost: metered?.cost ?? null, ...estimateIn([metered]), tokens, durationMs: 0 };
 }
 
-/** A request that the provider refused before it served any token costs nothing. */
+/** Returns the charge for a finished agent. A request that the provider rejected before serving any token costs nothing. */
 export function spendingOf(result: work.AgentResult): Spending {
   return result.provider !== undefined && (result.tokens ?? 0) === 0 ? { ...result, cost: result.cost ?? 0 } : result;
 }
 
-/** Another try would end the same: a policy that denied it once denies it again, and so does a chunk that is not what it was. */
+/**
+ * Whether a retry would have the same outcome, as it would after a policy denial, corrupt stored data or a non-retryable error.
+ */
 export function isFinal(outcome: Outcome): boolean {
   if (outcome.status === 'refused') return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
   return outcome.status === 'failed' && !outcome.retryable;
 }
 
+/** Describes why an activity did not complete, or returns '' if it did. */
 export function wordsOf(outcome: Outcome): string {
   switch (outcome.status) {
     case 'done':
@@ -49,6 +58,7 @@ export function wordsOf(outcome: Outcome): string {
   }
 }
 
+/** Describes why an agent's process failed, or returns '' if it exited successfully. */
 export function wordsOfEnding(value: work.AgentResult, run: string): string {
   switch (value.ended) {
     case 'exit':
@@ -70,7 +80,7 @@ export function wordsOfEnding(value: work.AgentResult, run: string): string {
   }
 }
 
-/** What a program said last is mostly why it ended. */
+/** Formats the last line of a program's output as a suffix. It usually explains why the program exited. */
 function lastLine(text: string): string {
   const line = clip(text.trimEnd().split('\n').at(-1)!.trim(), 400);
   return line === '' ? '' : `: ${line}`;

@@ -1,4 +1,7 @@
-/** What the room asks of each activity, built from the records of the run. Checks and landings are in landing-queue.ts. */
+/**
+ * Builds the payloads of the activities that the run's actor starts, from the run's records. The payloads of checks and landings
+ * are built in landing/landing-queue.ts. In all of them, `fence` is the attempt number, which serves as a fencing token.
+ */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText } from './conversation.ts';
@@ -26,7 +29,7 @@ export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: 
   return { ...checksOf(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
 }
 
-/** `from`: the change of an earlier attempt that the task's last attempt starts with. */
+/** Builds the payload that prepares a workspace. `from` is the commit of an earlier attempt whose edits it should start with. */
 export function workspacePayload(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -39,7 +42,7 @@ export function workspacePayload(
   return { ...placeOf(run), task: task.spec.id, ...directoryOf(task), fence, base, from, setup, sandbox, installOnline };
 }
 
-/** A follow-up works in the directory of the task that it follows. */
+/** Returns the field that makes a follow-up task reuse the workspace directory of the original task. */
 export function directoryOf({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   return follows === undefined ? {} : { follows };
 }
@@ -56,7 +59,7 @@ export function agentPayload(
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
   const rivalled = rivalsOf(agents, task.spec).length > 0;
   const before = task.attempts.at(-2);
-  // The tip has moved and conflicts with the interrupted edits, so the session describes files that are not there.
+  // If the interrupted edits no longer apply to the branch, the agent's session describes files that are gone, so drop it.
   const lost = before?.resumable === true && before.change !== null && !workspace.applied;
   const session = lost ? null : task.session;
   const conversation = conversationText(task);
@@ -79,6 +82,7 @@ export function agentPayload(
   };
 }
 
+/** Builds the payload that collects the agent's diff from its workspace and screens it. */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
   const { fence, base } = lastAttempt(task);
   const { merge } = task;
@@ -104,6 +108,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   };
 }
 
+/** Builds the payload that vets a collected change with quick checks before it enters the landing queue. */
 export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): work.VetPayload {
   const { blob, unstable, serial } = run.baseline!;
   const { fence, base, agent, baseline = blob } = lastAttempt(task);
@@ -142,6 +147,7 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
   };
 }
 
+/** Builds the payload that applies a queued change on top of the commit `onto`. */
 export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
   const { fence, change, base } = task.landing!;
   const message = commitMessage({ run: run.spec, task: task.spec, attempt: attemptOf(task, task.landing!), merge: task.merge });

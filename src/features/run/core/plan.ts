@@ -1,15 +1,16 @@
 /**
- * The plan of a run: who does what when, how long it takes, whether a swarm is worth it. A deterministic compiler without a
- * model: the same tasks, agents, checks and limits give the same plan and the same hash. It runs nothing.
+ * Plans a run: when each task starts, how long the run takes, and whether parallel agents (a "swarm") pay off. Planning uses HEFT
+ * list scheduling. It calls no language model and runs nothing, so the same tasks, agents, checks and limits always give the same
+ * plan and hash.
  *
- * Modelled: each task occupies one agent slot, then one slot of the landing gate, where all its checks run one after another
- * on its exact tree; what needs it starts when it has passed. Slots are `agentsMax` and `checksMax`.
+ * Each task occupies one of `agentsMax` agent slots, and then one of `checksMax` check slots (the "gate"), where its checks run
+ * in sequence. Tasks that depend on it start once those have passed.
  *
  *   agent 1   ├─ lexer ─┤├── docs ──┤
  *   agent 2                        ├─ parser ─┤        parser needs lexer: it waits for lexer's checks
  *   gate                 ├─ checks ─┤├ checks ┤├ checks ┤
  *
- * Not modelled: second attempts, conflicts, the baseline before the first task, clones. Those only make it longer.
+ * Retries, conflicts, cloning and the initial baseline checks are not modelled. They can only make the run longer.
  */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
@@ -17,12 +18,12 @@ import { buildDag, dagOfNeeds, bounds, heft } from '../../../core/structures/ind
 import type { work } from '../../../core/contracts/index.ts';
 import { seniorFor } from './routing/eligibility.ts';
 
-/** What earlier runs measured, ms. */
+/** Durations that earlier runs measured, in milliseconds. */
 export interface Durations {
   readonly tasks?: Readonly<Record<string, number>>;
-  /** An attempt by the agent of that name. */
+  /** The duration of one attempt, by agent name. */
   readonly agents?: Readonly<Record<string, number>>;
-  /** By the name of the check, or by the shell line of a task's own check. */
+  /** Keyed by the name of the check, or by the command of a task-specific check. */
   readonly checks?: Readonly<Record<string, number>>;
 }
 
@@ -34,13 +35,13 @@ export interface PlanInput {
   readonly routing?: work.Routing;
 }
 
-/** Times in ms from the start of the first task. */
+/** The schedule of one task. Times are in milliseconds from the start of the first task. */
 export interface PlanRow {
   readonly id: string;
-  /** Agent slot, from 1. */
+  /** The agent slot, numbered from 1. */
   readonly worker: number;
   readonly start: number;
-  /** The agent is done; the checks begin when the gate has room. */
+  /** When the agent finishes. The checks begin as soon as a check slot is free. */
   readonly finish: number;
   readonly landed: number;
   readonly estimate: number;
@@ -49,28 +50,28 @@ export interface PlanRow {
 
 export interface Plan {
   readonly ok: true;
-  /** Ids, largest upward rank first: the order in which tasks are started when they are ready. */
+  /** Task ids in the order in which ready tasks start: highest upward rank (longest path to the end of the run) first. */
   readonly order: readonly string[];
-  /** In that order. */
+  /** One row per task, sorted like `order`. */
   readonly rows: readonly PlanRow[];
   readonly makespan: number;
-  /** One agent, one task after another, each with its checks. */
+  /** The duration if one agent did all tasks in sequence, each followed by its checks. */
   readonly sequential: number;
-  /** The chain that no number of agents shortens, and its length with checks. */
+  /** The longest dependency chain, which more agents cannot shorten. `criticalLength` is its duration, including checks. */
   readonly criticalPath: readonly string[];
   readonly criticalLength: number;
-  /** Time that the checks of all tasks take together, divided by `checksMax`: the run cannot be shorter. */
+  /** The total time of all checks divided by `checksMax`, which is a lower bound on the run's duration. */
   readonly gateLength: number;
-  /** sequential / makespan; a float, for people: it is not part of the hash. */
+  /** `sequential / makespan`. It is for display only, and is not part of the hash. */
   readonly speedup: number;
   readonly swarm: boolean;
-  /** One sentence: whether to swarm, and why. */
+  /** One sentence that says whether to run agents in parallel, and why. */
   readonly verdict: string;
-  /** Attempts if every task fails as often as it may. */
+  /** The number of attempts if every task fails as often as allowed. */
   readonly attemptsMost: number;
-  /** Their price in micro-units, at most the cap; null = unknown, because an agent declares no price. */
+  /** The cost of those attempts in micro-units, capped by the budget. Null if an agent declares no price. */
   readonly costMost: number | null;
-  /** The estimate used where nothing was given or measured. */
+  /** The durations assumed where none was given or measured. */
   readonly defaults: { readonly attempt: number; readonly check: number };
   /** SHA-256 of tasks, agents, checks, limits and rows. */
   readonly hash: string;
@@ -78,12 +79,12 @@ export interface Plan {
 
 export type PlanResult = Plan | { readonly ok: false; readonly problems: readonly string[] };
 
-const ATTEMPT_DEFAULT = 5 * 60_000; // an agent on a small task; a guess, and shown as one
+const ATTEMPT_DEFAULT = 5 * 60_000; // a guess for an agent on a small task; the plan shows it as a default
 const CHECK_DEFAULT = 30_000;
-const SLOTS_MAX = 64; // more slots than this are planned as this many: the matrix stays small, no laptop runs more
+const SLOTS_MAX = 64; // caps the size of the cost matrix; a higher limit is planned as this many slots
 const DURATION_MAX = 30 * 86_400_000;
 
-/** O(tasks x slots). Never throws on tasks that `parseTasks` returned. */
+/** Computes the plan in O(tasks × slots). Never throws on tasks that `parseTasks` returned. */
 export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): PlanResult {
   const { agents, checks, limits } = input;
   const problems: string[] = [];
@@ -112,7 +113,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const agentSlots = Math.max(1, Math.min(limits.agentsMax, tasks.length, SLOTS_MAX));
   const gateSlots = Math.max(1, Math.min(limits.checksMax, tasks.length, SLOTS_MAX));
 
-  // Task i is two nodes: 2i the agent's work, 2i+1 its checks. Each runs on its own kind of slot only.
+  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its own kind of slot.
   const from: number[] = [];
   const to: number[] = [];
   const { dag } = graph;
@@ -176,7 +177,9 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   };
 }
 
-/** Rows in a fixed order need no sorted keys: several times faster than canonical JSON, which the few other parts get. */
+/**
+ * Hashes the plan. Tasks and rows are serialized as arrays, which is several times faster than sorting keys for canonical JSON.
+ */
 function hashOf(
   tasks: readonly work.TaskSpec[],
   { agents, checks, limits, routing }: PlanInput,
@@ -184,7 +187,7 @@ function hashOf(
 ): string {
   const given = tasks.map((t) => {
     const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
-    // A task without these keeps the hash that it had before they existed.
+    // Optional fields are appended only when present, so that the hash of a task without them is stable across releases.
     if (t.directory !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
     if (t.capabilities !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities];
     return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
@@ -195,12 +198,12 @@ function hashOf(
   );
 }
 
-/** A swarm has to end at least 1.3 times faster: below that, conflicts eat the gain. */
+/** The speedup, in tenths, that parallel agents must reach. Below 1.3, merge conflicts cancel the gain. */
 const SWARM_TENTHS = 13;
 
 function estimateOf(task: work.TaskSpec, { agents, durations = {} }: PlanInput): { ms: number; source: PlanRow['source'] } {
   if (task.estimate > 0) return { ms: task.estimate, source: 'given' };
-  // A task without an agent of its own may go to any of the run's agents: the slowest of them is the careful guess.
+  // A task that names no agent may go to any of them, so assume the slowest.
   const names = task.agent === null ? agents.map((agent) => agent.name) : [task.agent];
   const byAgent = names.map((name) => measured(durations.agents, name) ?? 0).reduce((a, b) => Math.max(a, b), 0);
   const ms = measured(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);

@@ -1,17 +1,19 @@
-/** Keeps the record of a task within the size that a host stores. What decides whether a change lands is never dropped. */
+/** Keeps a task's record within the size that a host can store. Fields that decide whether a change lands are never dropped. */
 import type { work } from '../../../core/contracts/index.ts';
 
-/** The ledger names every attempt, so none can leave the record. About 450 characters remain of each. */
+/**
+ * The most attempts per task. The ledger refers to every attempt, so none can be removed, and each needs about 450 characters.
+ */
 export const ATTEMPTS_MAX = 250;
 const RECORD_CHARS_MAX = 256 * 1024;
-const VERDICTS_MAX = 300; // the run's checks and the task's own; those of landed tasks come last
+const VERDICTS_MAX = 300; // enough for the run's checks and the task's own; checks of landed tasks come last and may be dropped
 
-/** At most `max` UTF-16 code units, without cutting a surrogate pair in half. */
+/** Truncates text to at most `max` UTF-16 code units, without splitting a surrogate pair. */
 export function clip(text: string, max: number): string {
   return text.length <= max ? text : text.slice(0, max).replace(/[\uD800-\uDBFF]$/, '');
 }
 
-/** Drops details, the least useful first, until the record fits. The journal has all of them. */
+/** Drops details, the least useful first, until the record fits. The journal still has all of them. */
 export function fitted(task: work.TaskRecord): work.TaskRecord {
   let record = task;
   for (const shorten of [withBriefHistory, withBriefFindings]) {
@@ -21,6 +23,7 @@ export function fitted(task: work.TaskRecord): work.TaskRecord {
   return record;
 }
 
+/** Shortens past attempts. The current attempt, the queued one and candidates that may still land are kept whole. */
 function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence, outcome, vet, approval } = attempt;

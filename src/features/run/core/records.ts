@@ -1,4 +1,7 @@
-/** Creates and reads the records of a run. */
+/**
+ * Constructors and predicates for the stored records of a run: the run itself, its tasks, their attempts and its probes. A
+ * `fence` is an attempt number that serves as a fencing token.
+ */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 
@@ -6,11 +9,12 @@ export function isActive(run: work.RunRecord): boolean {
   return run.phase !== 'stopped' && run.phase !== 'finished';
 }
 
+/** Whether an attempt is in progress: preparing a workspace, running the agent, collecting (`taking`) or vetting its diff. */
 export function isBusy(task: work.TaskRecord): boolean {
   return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
 }
 
-/** As its runtime said, after a resume that lets agents go in stages. */
+/** Whether the task's workspace is ready but its agent must wait, because a halt is being lifted in stages. */
 export function isWaitingForTurn({ state, workspace }: work.TaskRecord): boolean {
   return state === 'preparing' && workspace !== null;
 }
@@ -19,6 +23,7 @@ export function isReviewing({ state, reviewer }: work.TaskRecord): boolean {
   return state === 'vetting' && reviewer != null;
 }
 
+/** Whether the checks have to run on the head of the run's branch before anything else can land. */
 export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
   return remeasure !== undefined && remeasure.state !== 'done';
 }
@@ -27,16 +32,21 @@ export function hasSecret(violations: readonly work.Violation[]): boolean {
   return violations.some(({ rule }) => rule === 'secret');
 }
 
+/**
+ * Whether a task has ended. `open` means given up until the run is resumed, and `blocked` means that a dependency did not land.
+ */
 export function isOver(state: work.TaskState): boolean {
   return state === 'landed' || state === 'open' || state === 'blocked' || state === 'failed';
 }
 
-/** The agent's edits lie in its workspace; what stopped was taking or vetting them. */
+/** Whether the agent's edits are still in its workspace, because the run stopped while they were being collected or vetted. */
 export function isTaken(task: work.TaskRecord): boolean {
   return task.workspace !== null && (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true);
 }
 
-/** Where something says what a change is worth, or others compete, an agent may find that there is nothing to do. */
+/**
+ * Whether an empty change is a valid result. It is if a goal's judge scores the change, or several agents compete on the task.
+ */
 export function mayHaveNothing(spec: work.TaskSpec): boolean {
   return spec.judge.length > 0 || spec.rivals.length > 0;
 }
@@ -127,6 +137,7 @@ export function newAttempt(
   };
 }
 
+/** Creates the landing queue entry for a change. */
 export function newEntry(position: number, fence: number, change: string, base: string): work.LandingEntry {
   const nothing = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
   return { position, fence, stage: 'waiting', change, base, ...nothing };
@@ -138,7 +149,7 @@ export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
   return attempt;
 }
 
-/** The attempt whose change is in the queue: of rivals not always the last one. */
+/** Returns the attempt whose change is in the landing queue. When agents compete, it need not be the task's last attempt. */
 export function attemptOf(task: work.TaskRecord, { fence }: work.LandingEntry): work.AttemptRecord {
   const attempt = task.attempts.find((each) => each.fence === fence);
   assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
@@ -149,7 +160,7 @@ export function withAttempt(task: work.TaskRecord, attempt: work.AttemptRecord):
   return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
 }
 
-/** Tasks come in scheduling order: what a task needs stands before it. */
+/** Checks that ids are unique and that every task is listed after its dependencies. Returns the first problem, or null. */
 export function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
   const seen = new Set<string>();
   for (const task of tasks) {

@@ -1,12 +1,15 @@
-/** The results of landed tasks. A result is made only of fields that are written when the task lands, so it never changes. */
+/**
+ * Builds the results of landed tasks, which are passed to the tasks that depend on them. A result uses only fields that are
+ * written when the task lands, so it never changes.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 
 const CHECKS_MAX = 20;
-// Both are of all results of one payload, which is stored as a record.
+// Limits on the total size of the results in one payload, which is stored as a record. See `dependenciesOf`.
 const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
 
-/** Null unless the task has landed. */
+/** Returns the task's result, or null if it has not landed. Failing checks are listed first. */
 export function resultOf(task: work.TaskRecord): work.TaskResult | null {
   const { spec, state, commit, verdicts, verifiedBy = [] } = task;
   if (state !== 'landed' || commit === null) return null;
@@ -26,7 +29,10 @@ export function resultOf(task: work.TaskRecord): work.TaskResult | null {
   };
 }
 
-/** Of a task that needs very many others, the later results lose their lists, and then are only counted. */
+/**
+ * Returns the results of a task's dependencies. Beyond `WHOLE_CHARS_MAX` they lose their lists, and beyond `RESULTS_CHARS_MAX`
+ * they are only counted.
+ */
 export function dependenciesOf({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
   const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (resultOf(tasks.get(id)!) ?? []) : []));
   const results: work.TaskResult[] = [];
@@ -40,7 +46,7 @@ export function dependenciesOf({ needs }: work.TaskSpec, tasks: ReadonlyMap<stri
   return { results, resultsOmitted: all.length - results.length };
 }
 
-/** The tasks of a batch that has landed, each with what its commit changed. */
+/** Adds to each task of a landed batch a summary of what its commit changed. */
 export function withChanges(batch: readonly work.TaskRecord[], changes: work.LandedChanges = []): work.TaskRecord[] {
   return batch.map((task, at) => (changes[at] === undefined ? task : { ...task, landedChange: changes[at] }));
 }
@@ -58,7 +64,7 @@ function withoutLists(result: work.TaskResult): work.TaskResult {
   };
 }
 
-/** For a task that an earlier version landed, or whose commit could not be read: the files are known, the signatures are not. */
+/** The fallback for a task that an earlier release landed, or whose commit could not be read. It has files but no signatures. */
 function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
   const { files = [], filesTotal = 0 } = attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   return {

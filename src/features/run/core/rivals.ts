@@ -1,31 +1,33 @@
 /**
- * Who may try a task, and what becomes of those who try the same one: whose turn it is, which candidate goes first, who gets another
- * turn, and what is left to do after one of them has landed. Decides nothing about time, queue or branch; keeps no state.
+ * Chooses the agent for a task's next attempt, and holds the rules for rivals: agents that compete on one task, one after another
+ * and from the same base commit, in a "round". An attempt that passes vetting becomes a candidate, and the candidate that closes
+ * (fixes) the most findings is queued first. These functions keep no state.
  */
 import type { work } from '../../../core/contracts/index.ts';
 
 type Agents = readonly work.AgentSpec[];
 
-const FAILURES_OF_A_RIVAL = 2; // a first try, and one that knows why it was refused
-const RECORDED_IN_FULL = 2; // attempts that a record has room for with all they said
-/** Closed items that the record of a task has room for, in characters: 256 KiB hold the whole record. */
+const FAILURES_OF_A_RIVAL = 2; // per round: a first attempt, and one retry with the reason for the rejection
+const RECORDED_IN_FULL = 2; // the number of attempts for which a record has space with all details
+/** The characters that a task's 256 KiB record may spend on the lists of closed findings. */
 const CLOSED_CHARS = 96 * 1024;
 
-/** The next try of a task. */
+/** The next attempt at a task. */
 export interface Try {
   readonly agent: string;
+  /** 1 is a first attempt, 2 a retry by the same agent with its diff and the error, and 3 a fresh start. */
   readonly tier: 1 | 2 | 3;
-  /** The failed attempt that it goes on from. */
+  /** The failed attempt whose edits it starts from, if any. */
   readonly again: work.AttemptRecord | null;
 }
 
-/** Rivals that are agents of this run, in the task's order. */
+/** Returns the task's rivals that are agents of this run, in the order that the task lists them. */
 export function rivalsOf(agents: Agents, { rivals }: work.TaskSpec): readonly string[] {
-  if (rivals.length === 0) return rivals; // asked of every task that waits, at every input
+  if (rivals.length === 0) return rivals; // fast path: this runs for every waiting task on every input
   return [...new Set(rivals)].filter((name) => agents.some((agent) => agent.name === name));
 }
 
-/** null = no agent of this run may do it. */
+/** Chooses the next attempt, or returns null if no agent of this run may do the task. */
 export function nextTry(agents: Agents, task: work.TaskRecord): Try | null {
   const rivals = rivalsOf(agents, task.spec);
   if (rivals.length > 0) {
@@ -42,16 +44,17 @@ export function nextTry(agents: Agents, task: work.TaskRecord): Try | null {
   const { agent } = task.spec;
   if (agent !== null) return open.some(({ name }) => name === agent) ? { agent, tier, again } : null;
   if (again !== null && open.some(({ name }) => name === again.agent)) return { agent: again.agent, tier, again };
-  // The agents in turn, and for a third try another one where there is one.
+  // Assign agents round-robin, and move to the next agent for a fresh start.
   const name = open[(task.order + (tier === 3 ? 1 : 0)) % open.length]?.name;
   return name === undefined ? null : { agent: name, tier, again };
 }
 
+/** Returns the task's current round, or a new one. `left` lists the rivals that still have a turn. */
 export function roundOf(agents: Agents, task: work.TaskRecord): work.RivalRound {
   return task.round ?? { base: null, left: rivalsOf(agents, task.spec), since: task.fence };
 }
 
-/** The one that closes most; of equals the first. */
+/** Returns the candidate that closes the most findings, or the earliest one on a tie. */
 export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
   let best: work.AttemptRecord | null = null;
   for (const attempt of attempts)
@@ -59,7 +62,9 @@ export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord
   return best;
 }
 
-/** Who was refused and may try once more with what refused it, and who only lost the race for its files. */
+/**
+ * Returns the rivals that get another turn: those that failed and have a retry left, and those whose change hit a merge conflict.
+ */
 export function rivalsAgain(agents: Agents, task: work.TaskRecord, attemptsMax: number, conflictsMax: number): readonly string[] {
   const round = roundOf(agents, task);
   return rivalsOf(agents, task.spec).filter((name) => {
@@ -71,13 +76,16 @@ export function rivalsAgain(agents: Agents, task: work.TaskRecord, attemptsMax: 
   });
 }
 
-/** How often the unluckiest rival of this chance failed. */
+/** Returns the highest number of failures of any one rival in the current round. */
 export function failuresOfRivals(agents: Agents, task: work.TaskRecord): number {
   const round = roundOf(agents, task);
   return Math.max(0, ...rivalsOf(agents, task.spec).map((name) => ofRival(task, round, name).filter(hasFailed).length));
 }
 
-/** What rivals of the winner close beside it is a task of its own, on the base that has the winner's change. Null = nothing. */
+/**
+ * Creates a follow-up task for the findings that other candidates closed but the winner did not. It starts after the winner's
+ * change has landed. Returns null if there are no such findings.
+ */
 export function followUp(
   task: work.TaskRecord,
   winner: work.AttemptRecord,
@@ -96,7 +104,10 @@ export function followUp(
   return { ...spec, id: `${root}.${n}`, needs: [spec.id], rivals: [...new Set(rivals)], agent: null, given: false };
 }
 
-/** A record must stay small: only what may still be needed keeps its failure text and files. */
+/**
+ * Returns the task's attempts with the details of older ones removed, to keep the record small. The latest attempts and each
+ * rival's newest one are kept whole.
+ */
 export function slim(task: work.TaskRecord): work.AttemptRecord[] {
   const { attempts } = task;
   const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
@@ -106,19 +117,22 @@ export function slim(task: work.TaskRecord): work.AttemptRecord[] {
       return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
-    // Interrupted attempts have no failure, and must not displace the one that the next attempt has to be told.
+    // Interrupted attempts have no failure text, so they must not displace the failures that the next attempt needs.
     const failure = i >= told ? attempt.failure : '';
     const brief = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
     return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...brief };
   });
 }
 
-/** How much of `max` one attempt may take of the task's record. */
+/** Scales the per-attempt size limit `max` down when more rivals share the task's record. */
 export function share(task: work.TaskSpec, max: number): number {
   return Math.ceil((max * RECORDED_IN_FULL) / Math.max(RECORDED_IN_FULL, task.rivals.length));
 }
 
-/** What the record keeps of a vetting; items beyond its share are counted. The failure text is the attempt's own. */
+/**
+ * Trims a vetting result for the record. Closed findings that do not fit are counted in `more`, and the failure text is dropped
+ * because the attempt stores it.
+ */
 export function vetOf(task: work.TaskSpec, vet: work.VetResult): work.VetResult {
   const closed: string[] = [];
   let left = share(task, CLOSED_CHARS / RECORDED_IN_FULL);
@@ -131,6 +145,7 @@ export function vetOf(task: work.TaskSpec, vet: work.VetResult): work.VetResult 
   return { ...vet, closed, more: vet.more + vet.closed.length - closed.length, violations, failure: '' };
 }
 
+/** Returns the number of findings that an attempt closes. */
 export function closes({ vet }: work.AttemptRecord): number {
   return vet === null ? 0 : vet.closed.length + vet.more;
 }

@@ -1,5 +1,7 @@
 /**
- * Takes one attempt through its steps: prepare a workspace, run the agent, collect its diff, and vet the diff before it is queued.
+ * The part of the run's actor that takes one attempt through its steps: prepare a workspace, run the agent, collect ("take") its
+ * diff, and vet the diff with quick checks before it enters the landing queue. Each step is an activity whose outcome arrives at
+ * an `on...` method. A `fence` is the attempt number, and rivals are agents that compete on one task.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -24,6 +26,7 @@ import type { Metering } from './metering.ts';
 import type { Retries } from './retries.ts';
 
 const FILES_IN_RECORD = 50;
+/** How many characters from the end of the agent's final message (`said`) are kept. */
 const SAID_MAX = 2000;
 
 export class Attempts {
@@ -39,6 +42,7 @@ export class Attempts {
     this.#retries = retries;
   }
 
+  /** Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or null if there is no budget. */
   start(task: work.TaskRecord, { agent, tier, again, why }: Route, budget: number | null): void {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
@@ -59,7 +63,7 @@ export class Attempts {
       ...coauthorsField(run, agent, resumed ?? again),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
-    // A session belongs to the agent that began it.
+    // Only the agent that began a session can resume it.
     const continues = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent;
     const session =
       continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
@@ -82,7 +86,7 @@ export class Attempts {
     );
   }
 
-  /** Git's own merge takes the place of a workspace. Returns `agent`, whose session the task keeps. */
+  /** Starts an attempt in which git merges without an agent. Returns `agent`, whose session the task keeps for later attempts. */
   startMerge(task: work.TaskRecord, agent: string): string {
     const { active: run, now } = this.#state;
     const fence = task.fence + 1;
@@ -114,7 +118,7 @@ export class Attempts {
   onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     if (lastAttempt(task).automatic === true) return this.#onMerged(task, outcome.value as unknown as work.BaselineResult);
-    // While draining, an attempt that has not begun yet does not begin.
+    // A run that is stopping, or a cancelled task, must not start an agent.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
     if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
@@ -135,11 +139,13 @@ export class Attempts {
     );
   }
 
+  /** Records that a dispatched agent is waiting to start for the reason `why`, or has started if `why` is empty. */
   onWait({ task: id, fence, why }: work.Wait): void {
     const task = this.#state.tasks.get(id);
     if (task?.fence === fence && (task.state === 'working' || isWaitingForTurn(task)))
       this.#state.putTask({ ...task, state: why === '' ? 'working' : 'preparing', detail: why });
-    if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true); // it was dispatched before the stop
+    // The agent was dispatched before the run began to stop.
+    if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
   }
 
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
@@ -171,6 +177,7 @@ export class Attempts {
     this.take({ ...next, session: value.session, metered: null });
   }
 
+  /** Starts the activity that collects and screens the diff in the agent's workspace. */
   take(task: work.TaskRecord): void {
     const payload = takePayload(this.#state.active, [...this.#state.tasks.values()], task);
     this.#state.perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
@@ -178,7 +185,7 @@ export class Attempts {
 
   onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
     if (outcome.status !== 'done') {
-      // The agent's work is done and paid for, and is still in its workspace.
+      // The agent's work is paid for and still in its workspace, so keep it to be collected later.
       if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
       const errors = task.errors + 1;
       const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
@@ -195,7 +202,7 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
     const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
-    // The work of a goal is judged by measuring it.
+    // Only user-written tasks are held if the agent admits to unfinished work. A goal measures its tasks itself.
     const admitted = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
     const review = boundedReasons([...holds, ...admitted, ...(outcome.value.review ?? [])]);
     const unattended = this.#state.competes(task)
@@ -207,7 +214,8 @@ export class Attempts {
     const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
     const taken: work.AttemptRecord = {
       ...attempt,
-      change: hasSecret(violations) ? null : commit, // no report shows it and no retry starts from it
+      // A change with a secret must not appear in reports or be the start of a retry.
+      change: hasSecret(violations) ? null : commit,
       review,
       ...(flagged === undefined ? {} : { flagged }),
       altersChecks,
@@ -216,7 +224,7 @@ export class Attempts {
       filesTotal,
       violations,
     };
-    // A message that came with a person's edits is for the agent, which then continues from them.
+    // A message sent with a person's edits is meant for the agent, which then continues from those edits.
     const handedIn = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unread(task).length > 0 };
     const next = { ...withAttempt(task, taken), ...handedIn };
     if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
@@ -242,7 +250,7 @@ export class Attempts {
       return this.#retries.attemptFailed(task, attempt, 'refused', violations, failureText({ violations }));
     }
     if (outcome.status !== 'done') {
-      // The workspace still holds what the agent did: it is taken and vetted again, in the next session if this one has ended.
+      // The edits are still in the workspace, so they are collected and vetted again, after a resume if the run has stopped.
       const stopped = outcome.status === 'cancelled';
       const errors = task.errors + (stopped ? 0 : 1);
       const interruptions = task.interruptions + (stopped ? 1 : 0);
@@ -276,10 +284,13 @@ export class Attempts {
     this.#retries.endTurn(withAttempt(next, candidate));
   }
 
-  /** The agent was cut short through no fault of its own. Its edits and its session are kept for the next attempt. */
+  /**
+   * Ends an attempt that was interrupted through no fault of the agent. Its edits and session are kept for the next attempt if
+   * possible.
+   */
   #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
-    // Rivals all start from one base, and a recording is played from its beginning.
+    // Rivals must all start from the same base, and a recorded agent always replays from the start, so neither can resume.
     const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
     const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
     if (resumable) return this.take(next);
@@ -287,7 +298,10 @@ export class Attempts {
     this.#state.putTask({ ...next, state: 'ready', workspace: null });
   }
 
-  /** The edits of an interrupted attempt were taken, or are lost: then its session no longer matches the files. */
+  /**
+   * Stores the edits collected from an interrupted attempt. If they are lost or contain a secret, the agent's session is dropped
+   * too, because it no longer matches the files.
+   */
   #onKept(task: work.TaskRecord, taken: work.TakeResult | null): void {
     const usable = taken !== null && !hasSecret(taken.violations);
     const edits =
@@ -299,7 +313,10 @@ export class Attempts {
     this.#state.putTask({ ...next, state: 'ready', errors: 0, workspace: null, session: usable ? task.session : null });
   }
 
-  /** The attempt produced no result, which does not count as a failure. It is retried under a new fence, within bounds. */
+  /**
+   * Ends an attempt that produced no result, which does not count as the agent's failure. The task is retried a bounded number of
+   * times. `charged` is the cost if the caller has already charged it.
+   */
   #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
     const last = lastAttempt(task);
     const began = task.state === 'working' && outcome.status !== 'refused';
@@ -312,7 +329,8 @@ export class Attempts {
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (began && stopped && charged === undefined) {
-      // A script that is stopped by surprise starts again from a clean tree: it may not expect its own half-done edits.
+      // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
+      // tree, because it may not expect its own partial edits.
       if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
         return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));

@@ -1,5 +1,6 @@
 /**
- * Runs the checks on the base commit, and on the tip again when its results are unknown. Changes are compared with these results.
+ * The part of the run's actor that runs the checks on the base commit, and again ("remeasures") on the tip of the run's branch
+ * whenever its results are unknown. Changes are compared with these results.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -11,7 +12,7 @@ import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 
-export const BASELINE_FENCES = 16; // per session: its tries, and one more for each cancellation that a resume overtook
+export const BASELINE_FENCES = 16; // fencing tokens per session: enough for the retries after errors and cancellations
 
 export class Baselines {
   readonly #state: RunState;
@@ -24,7 +25,8 @@ export class Baselines {
 
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     const payload = baselinePayload(this.#state.active, this.#state.now);
-    const terms = key === 'baseline' ? {} : ({ reduces: true } as const); // landings wait for it
+    // Landings wait for it, so it counts as work that winds the run down.
+    const terms = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
       kind: 'idempotent',
@@ -43,6 +45,7 @@ export class Baselines {
       const phase = run.phase === 'baseline' ? 'working' : run.phase;
       const { red: told, ...baseline } = outcome.value;
       this.#state.putRun({ ...run, phase, baseline });
+      // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
       const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : redTasks(baseline, told ?? []);
       const joined = this.#state.addTasks(found);
       const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
@@ -66,7 +69,7 @@ export class Baselines {
     }
   }
 
-  /** Nothing is checked or landed until the checks have run on the tip. */
+  /** Schedules the checks for the tip. No change is checked or landed until they have run. */
   remeasure(tipTree: string | undefined): void {
     const run = this.#state.active;
     const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;
@@ -86,7 +89,7 @@ export class Baselines {
   onRemeasured(outcome: Outcome<work.BaselineResult>): void {
     const run = this.#state.active;
     const { fence, tip } = run.remeasure!;
-    // A landing that a crash had cut off finished meanwhile.
+    // The tip moved in the meantime, because a landing that a crash had interrupted completed. Measure it again.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status === 'done') {
       this.#state.putRun({ ...run, tipBaseline: measured(outcome.value), remeasure: { state: 'done', fence } });

@@ -1,7 +1,9 @@
-/** Bounds on retries and on record sizes that several parts of the `work` actor share. */
+/** Limits on retries and record sizes that several parts of the run's actor share. */
 export const ERRORS_MAX = 3; // consecutive infrastructure errors before a task is given up
 export const CONFLICTS_MAX = 5; // merge conflicts before a task is given up
-export const INTERRUPTIONS_MAX = 8; // bounds the retries of an agent that crashes the host
-export const VIOLATIONS_MAX = 50; // kept in a record; the blob has all of them
+export const INTERRUPTIONS_MAX = 8; // interruptions before a task is given up, in case its agent keeps crashing the host
+export const VIOLATIONS_MAX = 50; // violations kept in a record; the stored check output has all of them
+/** The maximum length of the failure text that an agent gets for a retry. */
 export const FAILURE_MAX = 16_384;
+/** The maximum length of a task's one-line status. */
 export const DETAIL_MAX = 500;

@@ -1,7 +1,8 @@
 /**
- * The landing queue. Each change is composed on the commit before it in the queue, so a check of one commit covers every change up to it.
- * If it passes, they land together in one move of the branch. If it fails, prefixes are checked until the first bad change is alone on
- * the tip. Only the head is ever rejected, and only by its own check; the changes behind it are then composed again.
+ * The part of the run's actor that drives the landing queue. Each change is "composed": applied on top of the commit before it in
+ * the queue. A check of one commit therefore covers every change up to it, and if it passes, they land together in one update of
+ * the branch. If it fails, prefixes are checked until the first bad change is directly on the tip of the branch. Only the head of
+ * the queue is ever rejected, and only by its own check. The changes behind it are then composed again.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -37,7 +38,7 @@ import type { Baselines } from './baselines.ts';
 import type { Retries } from './retries.ts';
 import type { Reviews } from './reviews.ts';
 
-const MOVED_MAX = 5; // times the run's branch may be moved from outside
+const MOVED_MAX = 5; // how often the run's branch may be moved outside Skein before the run stops
 const FLAKY_MAX = 20;
 const ALREADY_THERE: work.Violation = { rule: 'empty-change', detail: 'the change is already on the branch' };
 
@@ -63,7 +64,7 @@ export class Landing {
     this.#composeAndCheck();
   }
 
-  /** Takes a change that is not landing yet out of the queue. Those behind it are composed again without it. */
+  /** Removes a change that is not landing yet from the queue. The changes behind it are composed again without it. */
   withdraw(id: string): void {
     this.#recompose(this.#state.queue.indexOf(id));
     this.#state.dequeue(id);
@@ -112,7 +113,7 @@ export class Landing {
   onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const run = this.#state.active;
-    // A try cut off by a crash may have moved the branch while this one was looking: then all or some of the batch is there.
+    // An earlier landing that a crash interrupted may have moved the branch, so all or part of the batch can already be on it.
     const batch = this.#batchOf(task);
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
@@ -122,6 +123,7 @@ export class Landing {
       if (landed.length < batch.length) this.#notLanded(task, 0);
       return;
     }
+    // The branch was changed outside Skein. `found` is the commit that it now points to, or null if it was deleted.
     const { found, removed = [] } = value;
     if (found !== null && removed.length > 0) {
       const name = run.spec.branch.replace('refs/heads/', '');
@@ -148,8 +150,9 @@ export class Landing {
   }
 
   /**
-   * They are judged again against the new baseline. The verdicts of their trees are cached, so no check runs twice. A failure is kept
-   * until its change reaches the head of the queue: it decides nothing before that, and it bounds the search for the bad change.
+   * Resets changes that were compared with an outdated baseline, so that they are compared again. Verdicts are cached by tree, so
+   * no check runs twice. A failure is kept until its change reaches the head of the queue, because it only guides the search for
+   * the bad change until then.
    */
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
@@ -158,6 +161,7 @@ export class Landing {
         this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
   }
 
+  /** Lands the passing prefix of the queue, or removes a head that conflicts, failed or needs review, and repeats. */
   #decideHead(): void {
     const id = this.#state.queue[0];
     if (id === undefined) return;
@@ -221,7 +225,7 @@ export class Landing {
       const entry = task.landing!;
       if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
         this.#compose(task, onto);
-      if (entry.commit === '') break; // what comes after it needs its commit first
+      if (entry.commit === '') break; // later changes cannot be composed until this commit exists
       onto = entry.commit;
     }
     this.#startChecks();
@@ -264,7 +268,7 @@ export class Landing {
       const task = this.#state.tasks.get(id)!;
       if (task.landing!.stage !== 'checking') continue;
       this.#state.effects.cancel(keyOf(task, 'check'));
-      // A new step number makes the outcome of the cancelled activity stale.
+      // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
       this.#state.putTask({ ...task, step: task.step + 1, landing: { ...task.landing!, stage: 'composed' } });
     }
   }
@@ -276,7 +280,7 @@ export class Landing {
       const entry = task.landing!;
       if (entry.stage === 'composing') this.#state.effects.cancel(keyOf(task, 'compose'));
       if (entry.stage === 'checking') this.#state.effects.cancel(keyOf(task, 'check'));
-      // A new step number makes the outcome of the cancelled activity stale.
+      // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
       this.#state.putTask({
         ...task,
         step: task.step + 1,
@@ -311,12 +315,15 @@ export class Landing {
     this.#state.perform(task, 'land', 'work.land', 'idempotent', payload);
   }
 
-  /** What lands by one move of the branch to this task's commit: the queue up to it. */
+  /** Returns the tasks that land when the branch moves to this task's commit: the queue up to and including it. */
   #batchOf(task: work.TaskRecord): work.TaskRecord[] {
     return this.#state.queue.slice(0, this.#state.queue.indexOf(task.spec.id) + 1).map((id) => this.#state.tasks.get(id)!);
   }
 
-  /** `commits` are the copies with final messages that are on the branch now. */
+  /**
+   * Records a landed batch. `commits` are the commits now on the branch, which are copies of the checked ones with final
+   * messages.
+   */
   #batchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: draft, tree, found } = last.landing!;
@@ -326,7 +333,7 @@ export class Landing {
     const merged = last.merge?.prepared?.baseline;
     const tipBaseline = found?.next === undefined ? merged : advanced(merged ?? tipBaselineOf(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
-    if (found === undefined) this.#baselines.remeasure(tree); // its verdict is gone, or an earlier version checked it
+    if (found === undefined) this.#baselines.remeasure(tree); // the results were lost, or an earlier release ran the check
     const behind = this.#state.queued()[0];
     if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
   }
@@ -376,7 +383,7 @@ export class Landing {
     this.#state.effects.audit({ kind: 'effect', body });
   }
 
-  /** The branch did not move: the batch is in the queue as before, its last commit checked. */
+  /** Returns a batch that did not land to the queue, with its last commit still marked as checked. */
   #notLanded(last: work.TaskRecord, errors: number): void {
     for (const one of this.#batchOf(last)) {
       const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';
@@ -389,13 +396,14 @@ export class Landing {
     }
   }
 
+  /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
   #stepFailed(task: work.TaskRecord, outcome: Outcome): void {
     const entry = task.landing!;
     const back: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const errors = task.errors + (stopped ? 0 : 1);
     if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isFinal(outcome))) {
-      // The change is verified; what fails is the user's repository, or its policy forbids it. Stop with everything kept rather than blame the task.
+      // The change passed its checks, so the fault is in the repository or a policy. Stop the run and keep the change queued.
       this.#notLanded(task, 0);
       return this.#stopping.stop('landing-refused', wordsOf(outcome), false);
     }

@@ -1,4 +1,7 @@
-/** Charges agents for what they use, and stops the run when its budget or a provider allows no more. */
+/**
+ * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent or a provider
+ * rejects further requests. Costs are in micro-units.
+ */
 import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
@@ -16,13 +19,17 @@ export class Metering {
     this.#stopping = stopping;
   }
 
+  /** Stores the usage that a running agent or reviewer has reported so far, so that an interrupted one can still be charged. */
   onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
     const running = task?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
     if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session, ...estimateIn([usage]) } });
   }
 
-  /** Returns the cost that was charged. An unreported cost counts as the declared price or as unknown, never as zero. */
+  /**
+   * Charges the task's last attempt, or its `reviewer` if given, and returns the cost. An unreported cost counts as the agent's
+   * declared price or as unknown (null), never as zero.
+   */
   charge(
     task: work.TaskRecord,
     { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, ...spending }: Spending,
@@ -60,7 +67,7 @@ export class Metering {
     return cost;
   }
 
-  /** Waits out a short rate limit, and stops the run for anything else. Returns what the task shows meanwhile. */
+  /** Waits out a short rate limit, and stops the run for any other provider error. Returns the status text for the task. */
   providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
     const until = kind === 'rate-limit' ? this.#state.rateLimits.refused(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {

@@ -1,6 +1,7 @@
 /**
- * Runs probes, which look for tasks while the run works. One runs at a time, and it takes a check slot because it needs the same cores.
- * The landing queue goes first, so a landing never waits for a probe that has not started.
+ * The part of the run's actor that runs probes: a goal's programs that inspect the repository and report new tasks. Only one runs
+ * at a time, and it takes a check slot because it competes for the same cores. The landing queue has priority, so a landing never
+ * waits for a probe that has not started.
  */
 import { assert } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -12,7 +13,7 @@ import { idOf, isOver } from '../records.ts';
 import { regularAgents } from '../routing/eligibility.ts';
 import type { RunState } from './run-state.ts';
 
-const PROBE_TRIES_MAX = 3; // per session
+const PROBE_TRIES_MAX = 3; // per session (a `skein run` or `skein resume`); the record counts sessions in `sittings`
 
 export class Probes {
   readonly #state: RunState;
@@ -21,6 +22,7 @@ export class Probes {
     this.#state = state;
   }
 
+  /** Starts the next waiting probe. `first` probes run alongside the tasks, and `last` probes only once all tasks have ended. */
   startNext(): void {
     const { spec, phase, deadline } = this.#state.active;
     const probes = [...this.#state.probes.values()];
