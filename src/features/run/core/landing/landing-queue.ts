@@ -30,7 +30,9 @@ export function isAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   return task.spec.checks.length > 0 || task.spec.mends !== null || tipBaselineOf(run).failing.length > 0;
 }
 
-/** Whether the agent's diff, or the files regenerated with it, may change how the checks run. */
+/**
+ * Whether the agent's diff, or the files regenerated with it, change a test, a check's script or configuration, or dependencies.
+ */
 export function altersChecks(task: work.TaskRecord): boolean {
   return attemptOf(task, task.landing!).altersChecks === true || task.landing!.regeneration?.altersChecks === true;
 }

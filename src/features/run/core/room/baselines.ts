@@ -25,7 +25,7 @@ export class Baselines {
 
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     const payload = baselinePayload(this.#state.active, this.#state.now);
-    // Landings wait for it, so it counts as work that winds the run down.
+    // Landings wait for it, so it may start while a halt is draining the run.
     const terms = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',

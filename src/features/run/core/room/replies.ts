@@ -1,7 +1,7 @@
 /**
- * Takes a person's reply to a task in any state. A running step ends first. Then the task's agent continues from its change and its
- * session, so nothing lands that the reply has not reached. A task that has landed continues as a follow-up task, and so
- * does each merge that it was asked for.
+ * The part of the run's actor that handles a person's reply to a task, in any state. A running step finishes first. The task's
+ * agent then continues from its change and its session, so nothing lands before the agent has seen the reply. A reply to a landed
+ * task creates a follow-up task, as does each request to merge newer commits.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, whyNoReply, withMessage } from '../conversation.ts';
@@ -39,7 +39,7 @@ export class Replies {
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
-  /** Continues every task that has a new reply and no running step. Called after every input. */
+  /** Continues every task that has a new reply and no running step. The actor calls this after every input. */
   advance(): void {
     for (const task of this.#state.tasks.values()) {
       if (task.cancelledBy !== undefined) continue;
@@ -50,6 +50,10 @@ export class Replies {
     }
   }
 
+  /**
+   * Queues a merge as a follow-up, or makes it this task's own merge if it replaces a failed merge or a task that has not
+   * started.
+   */
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
     const isInstead = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
@@ -64,7 +68,7 @@ export class Replies {
     const task = this.#state.tasks.get(id)!;
     const last = task.attempts.at(-1);
     const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
-    // An attempt that was interrupted without its edits has a session that describes files which are gone.
+    // An attempt whose edits were lost cannot be resumed, because its session describes files that no longer exist.
     const resumable =
       last !== undefined && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
     const endedAt = last?.endedAt ?? this.#state.now;
@@ -83,7 +87,7 @@ export class Replies {
       interruptions: 0,
       errors: 0,
     });
-    // The scheduler blocks those again that need another task which is not done.
+    // Unblock all tasks. The scheduler blocks them again if another dependency is still missing.
     for (const other of this.#state.tasks.values())
       if (other.state === 'blocked') this.#state.putTask({ ...other, state: 'waiting', detail: '' });
   }
@@ -100,7 +104,7 @@ export class Replies {
     const added = this.#state.addTasks([{ ...asked, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
-    // Its attempts are numbered on, because it uses the same directory.
+    // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.
     const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
     const later = merges.filter((request) => request !== merge);
     const merging = { ...(merge === undefined ? {} : { merge }), ...(later.length === 0 ? {} : { merges: later }) };

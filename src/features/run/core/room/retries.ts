@@ -1,7 +1,9 @@
 /**
- * Decides what follows an attempt that did not land: a retry, the senior agent, the next rival or candidate, or giving the task up.
+ * The part of the run's actor that decides what follows an attempt that did not land: a retry, escalation to the senior agent,
+ * the next rival or candidate, or giving up on the task. A task that is given up gets the state `open`.
  *
- * Rivals take turns on one task from one base. Their best candidate is queued, and the next best follows if it is rejected.
+ * Rivals are agents that take turns on one task from the same base commit. Their best change (candidate) is queued, and the next
+ * best follows if it is rejected.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { withMessage } from '../conversation.ts';
@@ -55,14 +57,14 @@ export class Retries {
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
     if (rivalled) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
-    // No agent is paid to redo what a person handed in, unless they ask for that.
+    // A person's rejected edits go to an agent only on request, because that costs money.
     if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
     if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
     if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);
     this.#state.putTask({ ...next, state: 'ready', detail, escalated: true });
   }
 
-  /** The agent has turned to a person. That spends no attempt, and its edits and its session are kept for the reply. */
+  /** Pauses the task until a person answers the agent's question. This is not a failure, and the edits and session are kept. */
   awaitReply(task: work.TaskRecord, before: work.AttemptRecord): void {
     const { now } = this.#state;
     const { agent, fence, said = '', filesTotal, change } = before;
@@ -90,7 +92,7 @@ export class Retries {
     this.giveUp(over, 'open', NOTHING_FOUND);
   }
 
-  /** The current rival's attempt has ended, whatever its outcome. */
+  /** Ends the current rival's turn, whatever its outcome, and moves on to the next rival or to the best candidate. */
   endTurn(task: work.TaskRecord): void {
     const round = roundOf(this.#state.active.spec.agents, task);
     const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
@@ -113,7 +115,7 @@ export class Retries {
 
   /** Stops retrying the task in this session, and blocks the tasks that depend on it. */
   giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
-    const { escalated: _escalated, ...rest } = task; // a resume begins with the regular agents again
+    const { escalated: _escalated, ...rest } = task; // a resumed run starts with the regular agents again
     this.#state.putTask({ ...rest, state, detail, landing: null });
     const lost = new Set([task.spec.id]);
     for (const other of this.#state.tasks.values()) {

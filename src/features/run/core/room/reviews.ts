@@ -1,5 +1,6 @@
 /**
- * Review of changes: runs the reviewer agent, holds a change that needs review, and applies the decision to approve or reject it.
+ * The part of the run's actor that handles review. It runs the optional reviewer agent, holds changes that need a person's
+ * review, and applies that person's approval or rejection.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -50,7 +51,9 @@ export class Reviews {
     });
   }
 
-  /** A reviewer can only hold a change. One that gives no clear answer holds it too. */
+  /**
+   * Handles the reviewer agent's result. The reviewer can hold a change but not reject it, and an unclear answer holds it too.
+   */
   onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
@@ -90,7 +93,7 @@ export class Reviews {
     this.#state.enqueue({ ...withAttempt(task, attempt), reviewer: null, metered: null }, attempt);
   }
 
-  /** The change keeps its ref and waits for a person; the task takes no agent meanwhile. */
+  /** Holds a checked change for a person. Its git ref is kept, and no agent works on the task in the meantime. */
   holdForReview(task: work.TaskRecord, reasons: readonly work.ReviewReason[]): void {
     const attempt = { ...attemptOf(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
     const { fence, agent, change } = attempt;
@@ -102,7 +105,10 @@ export class Reviews {
     });
   }
 
-  /** A person's decision about a held change. A run that had ended becomes active only to land it: no agent starts. */
+  /**
+   * Applies a person's decision about a held change. With `reopen`, a run that has ended starts a new session (counted in
+   * `sittings`) in which approved changes land but no agent starts.
+   */
   onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
     const held = this.#state.tasks.get(id);
     if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
@@ -137,7 +143,7 @@ export class Reviews {
     const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
     const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
-    // Counted as a first failure, so that the same agent continues from its diff whatever the limit on attempts is.
+    // Count this as the first failure, so that the same agent continues from its diff regardless of the attempt limit.
     this.#state.putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The state that the parts of the `work` actor share, and the only place that writes records.
+ * The state that the parts of the run's actor share, and the only place that writes its records.
  *
- * Durable: the records `run`, `task` and `probe`. In memory only: the landing order, which is rebuilt from them, rate limits and failing agents.
+ * The `run`, `task` and `probe` records are durable. The landing order is rebuilt from them on load, and the rate limits and
+ * circuit breakers of agents are in memory only.
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
@@ -19,6 +20,10 @@ import { rivalsOf } from '../rivals.ts';
 import { eligibleAgents } from '../routing/eligibility.ts';
 import { standingsField } from '../standings.ts';
 
+/**
+ * A kind of activity of a task. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it to the
+ * queue.
+ */
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
 
 const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
@@ -26,7 +31,7 @@ const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['time', 'l
 export class RunState {
   readonly failing: FailingAgents = new FailingAgents();
   rateLimits: RateLimits = new RateLimits();
-  /** After a crash no agent starts under the old budget, because the resume may bring a lower one. */
+  /** The earliest time at which agents may start. It delays them after a crash, because the resume may set a lower budget. */
   startsAt: Millis = 0;
   #run: work.RunRecord | null = null;
   #tasks: Map<string, work.TaskRecord> = new Map();
@@ -52,7 +57,7 @@ export class RunState {
       .map((task) => task.spec.id);
   }
 
-  /** Called before each input is handled. */
+  /** Binds the context and effects of the current input. The actor calls this before handling each one. */
   enter(context: Context, out: Effects): void {
     this.#context = context;
     this.#out = out;
@@ -62,12 +67,12 @@ export class RunState {
     return this.#run;
   }
 
-  /** In scheduling order. */
+  /** The tasks by id, in scheduling order. */
   get tasks(): ReadonlyMap<string, work.TaskRecord> {
     return this.#tasks;
   }
 
-  /** In priority order. */
+  /** The probes by name, in priority order. */
   get probes(): ReadonlyMap<string, work.ProbeRecord> {
     return this.#probes;
   }
@@ -77,12 +82,16 @@ export class RunState {
     return this.#queue;
   }
 
+  /** The run record, for callers that know that the run has started. */
   get active(): work.RunRecord {
     assert(this.#run, 'there is no run');
     return this.#run;
   }
 
-  /** The run stops in a way that the user planned for, so `resume` continues what is cut short. */
+  /**
+   * Whether the run is stopping at a limit such as time, budget or quota, so that `skein resume` should continue the interrupted
+   * work.
+   */
   get limitReached(): boolean {
     const { reason, cancelling, deadline } = this.active;
     return LIMIT_REASONS.has(reason) || (cancelling && this.now >= deadline);
@@ -112,7 +121,10 @@ export class RunState {
     this.effects.put('probe', probe.spec.name, probe as unknown as Json);
   }
 
-  /** Appends discovered tasks, up to the limit of a run. Returns the ledger fields for those that were added. */
+  /**
+   * Appends tasks, up to the limit of a run. Returns the fields for the ledger entry: the added ids, and the hash of their specs
+   * (`asked`).
+   */
   addTasks(tasks: readonly work.TaskSpec[]): { readonly tasks: readonly string[]; readonly asked: string } {
     let order = Math.max(-1, ...[...this.#tasks.values()].map((task) => task.order)) + 1;
     const joining = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
@@ -120,6 +132,7 @@ export class RunState {
     return { tasks: joining.map(idOf), asked: hashOfRecords(joining) };
   }
 
+  /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
   perform<N extends keyof work.WorkActivities>(
     task: work.TaskRecord,
     step: Step,
@@ -129,7 +142,8 @@ export class RunState {
   ): void {
     const next = { ...task, step: task.step + 1 };
     this.putTask(next);
-    // Halting an agent stops its programs only. Its finished work still lands, also while the run is REDUCING.
+    // Halting an agent stops only the steps that start its programs. Later steps are marked `reduces`, so finished work still
+    // lands, even while a halt drains the run.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const terms = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
@@ -140,12 +154,17 @@ export class RunState {
     return rivalsOf(this.active.spec.agents, task.spec).length > 0;
   }
 
-  /** Whether a program ranks the task's candidates, in which case none can be held for review. */
+  /**
+   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge. They cannot be held for review.
+   */
   competes(task: work.TaskRecord): boolean {
     return this.hasRivals(task) || task.spec.judge.length > 0;
   }
 
-  /** A discovered task never goes to an agent that was named for one of the user's tasks. */
+  /**
+   * Returns the agents that may make the task's next attempt. A task that Skein found itself never goes to an agent that the user
+   * named for a specific task.
+   */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
     const author = this.authorFor(task);
     if (author !== undefined) return [author];
@@ -160,7 +179,10 @@ export class RunState {
     return agents.filter(({ name, only }) => only !== null || free.has(name));
   }
 
-  /** The agent whose session a reply continues. Undefined if no reply waits, or no agent has worked on the task. */
+  /**
+   * Returns the agent whose session a pending reply continues, or undefined if there is no reply or no agent has worked on the
+   * task.
+   */
   authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
     if (!isAsked(task)) return undefined;
     return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
@@ -185,6 +207,7 @@ export class RunState {
     return this.#queue.filter((id) => this.#tasks.get(id)!.landing!.stage === 'checking').length;
   }
 
+  /** Records in the ledger the configuration of a resumed session. `sittings` counts the sessions of the run. */
   auditSession(policy: work.PolicyInForce | undefined): void {
     const { spec, sittings } = this.active;
     const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
@@ -192,7 +215,7 @@ export class RunState {
   }
 }
 
-/** The key of a task's activity. */
+/** Returns the key of a task's activity. */
 export function keyOf(task: work.TaskRecord, step: Step): string {
   return `${step}/${task.spec.id}`;
 }

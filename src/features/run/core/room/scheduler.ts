@@ -1,7 +1,9 @@
 /**
- * Decides which tasks are ready and which agents start, within the limits on concurrency and cost.
- * An agent that keeps failing is paused, then tried once; if that fails too and no other agent can take its tasks, the run stops.
- * All agents take from one queue, so stealing a task means starting it with another agent than the preferred one.
+ * The part of the run's actor that decides which tasks are ready and which agents start, within the limits on concurrency and
+ * cost. All agents share one queue. If a task's preferred agent cannot start, an idle one may take it over (work stealing).
+ *
+ * An agent that keeps failing is paused and then gets one trial attempt. If that fails too and no other agent can take its tasks,
+ * the run stops.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../core/budget/allowance.ts';
@@ -23,11 +25,11 @@ import type { Reviews } from './reviews.ts';
 
 /** The state of one pass over the ready tasks. */
 interface Load {
-  /** Agent slots. */
+  /** The number of free agent slots. */
   free: number;
   ready: number;
   readonly running: Map<string, number>;
-  /** By agent, with the reviewer under null. Cleared after every start. */
+  /** Cached budget allotments by agent name, with the reviewer's under null. Every start clears the cache. */
   readonly allotments: Map<string | null, Allotment>;
 }
 
@@ -51,6 +53,7 @@ export class Scheduler {
     this.#reviews = reviews;
   }
 
+  /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
   startReady(): void {
     const run = this.#state.active;
     const gated = gatedTasks(run, this.#state.tasks.values());
@@ -76,7 +79,7 @@ export class Scheduler {
     this.#dispatch(run);
   }
 
-  /** Ready tasks start in scheduling order, which puts the critical path first. */
+  /** Starts ready tasks in scheduling order, which puts the critical path first. */
   #dispatch(run: work.RunRecord): void {
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
     const load: Load = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
@@ -116,10 +119,13 @@ export class Scheduler {
     return name;
   }
 
-  /** Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns that agent. */
+  /**
+   * Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns the agent, or null if
+   * none started.
+   */
   #startAttempt(task: work.TaskRecord, load: Load, estimate: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
-    // Git's merge and a person's edits cost nothing, so no budget holds them up.
+    // A git merge and a person's edits cost nothing, so they need no budget.
     if (mergesAutomatically(task, isAsked(task))) return this.#attempts.startMerge(task, nextTry(agents, task)!.agent);
     if (task.edit != null) return this.#start(task, nextTry(agents, task)!, null);
     if (agents.every(({ name }) => this.#occupied(name, load) !== null)) return null;
@@ -129,7 +135,7 @@ export class Scheduler {
         : [{ ...nextTry(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
     const admission = this.#admit(preferred!.agent, task, load);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
-    // A limit that the user set stops the run. An agent that is broken stops it only when no other can do its work.
+    // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
     const isBroken = admission.kind === 'stop' && admission.reason === 'agent-failing';
     let waits = admission.kind === 'wait';
     for (const thief of waits || isBroken ? thieves : []) {
@@ -152,7 +158,10 @@ export class Scheduler {
     return agent;
   }
 
-  /** After `go` the agent must be started, because a paused agent is let through for one trial only. */
+  /**
+   * Decides whether the agent may start now. After `go` the caller must start it, because a paused agent is granted only one
+   * trial.
+   */
   #admit(agent: string, task: work.TaskRecord, load: Load): Admission {
     const { active: run, now } = this.#state;
     const obstacle = this.#occupied(agent, load);
@@ -174,7 +183,7 @@ export class Scheduler {
     return { kind: 'wait', obstacle: 'is paused after repeated failures' };
   }
 
-  /** Why the agent can start nothing now, whatever the task; null if it is idle. */
+  /** Returns why the agent cannot start any task now, or null if it is available. */
   #occupied(agent: string, { running }: Load): string | null {
     if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
     const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;

@@ -1,4 +1,7 @@
-/** Starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time limit and alerts. */
+/**
+ * The part of the run's actor that starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time
+ * limit and alerts. The run record counts sessions in `sittings`.
+ */
 import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits } from '../rate-limits.ts';
 import { hashOfRequest } from '../record-hash.ts';
@@ -80,17 +83,18 @@ export class Sessions {
     this.#state.auditSession(policy);
     this.#state.rateLimits = new RateLimits();
     this.#state.startsAt = 0;
-    // Attempts that are being prepared reserved their share under the higher budget.
+    // Attempts that are being prepared reserved their cost under the higher budget, so cancel them.
     if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
       for (const task of this.#state.tasks.values())
         if (task.state === 'preparing') this.#state.effects.cancel(keyOf(task, 'workspace'));
     if (run.baseline === null && settled) this.#baselines.start((sittings - 1) * BASELINE_FENCES + 1);
-    // The user may have applied the remedy since. A run of an older version has landed changes without advancing its baseline.
+    // Run the checks on the branch tip again. The user may have repaired an unusable check, or an earlier release may have landed
+    // changes without updating the baseline.
     if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     if (reply !== undefined) return;
     for (const task of this.#state.tasks.values()) {
-      // A resume retries tasks that were given up. Their agents are told of the earlier failures.
+      // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
       if (task.state === 'open')
         this.#state.putTask({
           ...task,
@@ -108,12 +112,15 @@ export class Sessions {
       if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
   }
 
-  /** Changes no record, so the last checkpoint of a run that has ended stays valid. */
+  /**
+   * Records in the ledger that the run was delivered to a branch. It changes no record, so an ended run's last checkpoint stays
+   * valid.
+   */
   onDelivery({ run, by, branch, from, to }: work.Delivery): void {
     this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
   }
 
-  /** Changes no record either. */
+  /** Records external actions, such as a push or a pull request, in the ledger. It changes no record either. */
   onOutward({ run, by, actions }: work.Outward): void {
     for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
   }

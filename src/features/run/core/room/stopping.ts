@@ -1,4 +1,7 @@
-/** Stops a run or halts some of its agents, cancels the activities concerned, and records how the run ended. */
+/**
+ * The part of the run's actor that stops the run or halts some of its agents, cancels the affected activities, and records how
+ * the run ended. A stopping run is `draining` until its activities have finished.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import { isHeld } from '../held.ts';
@@ -6,7 +9,7 @@ import { hashOfRecords } from '../record-hash.ts';
 import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
 import { keyOf, type RunState } from './run-state.ts';
 
-/** Stops whose detail says what the user has to do; a later stop does not replace it. */
+/** Stop reasons whose detail tells the user what to do. A later stop does not replace that detail. */
 const EXPLAINED: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
 
 export class Stopping {
@@ -16,12 +19,15 @@ export class Stopping {
     this.#state = state;
   }
 
-  /** Starts nothing new. With `cancel`, running agents and checks are cancelled too; collecting or landing a diff still finishes. */
+  /**
+   * Stops starting new work. With `cancel`, running agents and checks are cancelled too, but collecting or landing a diff still
+   * finishes.
+   */
   stop(reason: work.RunRecord['reason'], detail: string, cancel: boolean): void {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
     const draining = run.phase === 'draining';
-    // A draining run waits for its queue to land, so it has to learn that nothing can.
+    // A draining run waits for its queue to land, so it must still record that landing has become impossible.
     const blocks = reason === 'landing-refused' && run.reason !== reason;
     if (draining && !blocks && (run.cancelling || !cancel)) return;
     const stays = draining && !blocks && run.reason !== 'review';
@@ -34,7 +40,7 @@ export class Stopping {
       cancelling: cancel || run.cancelling,
     });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
-    // No agent would work on what a probe finds now; it runs again in the next session.
+    // No agent would work on what a probe finds now, so cancel it. It runs again in the next session.
     if (run.phase !== 'draining')
       for (const probe of this.#state.probes.values())
         if (probe.state === 'running') this.#state.effects.cancel(`probe/${probe.spec.name}`);
@@ -42,14 +48,14 @@ export class Stopping {
     else this.cancelUnstarted(() => true);
   }
 
-  /** Starts nothing new for agents in these scopes. The host that enforces the halt stops those that are running. */
+  /** Stops starting work for the agents in these halt scopes. The host, which enforces the halt, stops those that are running. */
   haltAgents(held: readonly string[]): void {
     if (this.#state.run === null || !isActive(this.#state.run)) return;
     this.#state.putRun({ ...this.#state.run, held });
     this.cancelUnstarted((agent) => isHeld(this.#state.active, agent));
   }
 
-  /** Cancels agents that were dispatched and still wait for a slot. */
+  /** Cancels the matching agents that were dispatched but have not started yet. */
   cancelUnstarted(isMeant: (agent: work.AgentSpec) => boolean): void {
     const agents = this.#state.active.spec.agents.filter(isMeant);
     for (const task of this.#state.tasks.values())
@@ -57,7 +63,10 @@ export class Stopping {
         this.#state.effects.cancel(keyOf(task, 'agent'));
   }
 
-  /** An activity that a halt denied is not a failure: its agent is marked as halted, or the run stops. */
+  /**
+   * Converts an activity that a halt denied into a cancellation, so that it does not count as a failure. Its agent is marked as
+   * halted, or the run stops. Other outcomes are returned unchanged.
+   */
   unlessHalted(key: string, outcome: Outcome): Outcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
     const { detail } = outcome.refusal;
@@ -66,11 +75,12 @@ export class Stopping {
       const task = this.#state.tasks.get(id)!;
       const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
-      this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program began
-    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // new work is refused while REDUCING too
+      this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program was started
+    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // a halt that only drains also denies these two, so running work may finish
     return { status: 'cancelled', detail };
   }
 
+  /** Ends the session, and writes a checkpoint with the hash of all records to the ledger. */
   settle(phase: 'stopped' | 'finished'): void {
     const run = { ...this.#state.active, phase, endedAt: this.#state.now, cancelling: false };
     this.#state.putRun(run);
@@ -84,20 +94,23 @@ export class Stopping {
       landed: run.landed,
       spent: run.spent,
       unknownCosts: run.unknownCosts,
-      // The records do not change until the next session.
+      // The hash stays valid, because the records do not change until the next session.
       records: hashOfRecords([run, ...this.#state.tasks.values(), ...this.#state.probes.values()]),
     };
     this.#state.effects.audit({ kind: 'checkpoint', body });
   }
 
-  /** Keys of the activities that a kill cancels. Collecting a diff, composing and landing are short, and are left to finish. */
+  /**
+   * Returns the keys of the activities that a hard stop cancels. Collecting a diff, composing and landing are short, and are left
+   * to finish.
+   */
   #cancellable(run: work.RunRecord): string[] {
     const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
     return [...keys, ...[...this.#state.tasks.values()].flatMap((task) => cancellableKey(task) ?? [])];
   }
 }
 
-/** The key of the task's running activity; null if there is none, or it is left to finish. */
+/** Returns the key of the task's running activity, or null if there is none or it should be left to finish. */
 export function cancellableKey(task: work.TaskRecord): string | null {
   if (task.state === 'preparing') return keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace');
   if (task.state === 'working') return keyOf(task, 'agent');

@@ -1,6 +1,6 @@
 /**
- * Adds and cancels single tasks of a live run. A cancelled task's running step ends through its usual outcome, so that its cost is
- * charged and its workspace removed.
+ * The part of the run's actor that adds and cancels individual tasks while the run is live. The running step of a cancelled task
+ * still reports its outcome as usual, so that its cost is charged and its workspace removed.
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { isBusy } from '../records.ts';
@@ -46,7 +46,10 @@ export class TaskControl {
     this.windDown(id);
   }
 
-  /** Ends a cancelled task, or its running step. Called again after each of its outcomes. */
+  /**
+   * Cancels the running step of a cancelled task, or ends the task if no step is running. The actor calls this again after each
+   * of the task's outcomes.
+   */
   windDown(id: string): void {
     const found = this.#state.tasks.get(id)!;
     if (found.cancelledBy === undefined) return;

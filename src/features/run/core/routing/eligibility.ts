@@ -1,4 +1,7 @@
-/** Which agents of a run may work on a task, by their cards and by the role of the senior agent. */
+/**
+ * Determines which agents of a run may work on a task, from the capabilities that their cards declare. The optional senior agent
+ * is the one that a task is escalated to after the others have failed. An agent with `only` works for just that goal.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 
 interface Pool {
@@ -7,7 +10,10 @@ interface Pool {
 }
 type Demand = Pick<work.TaskSpec, 'capabilities'>;
 
-/** The senior agent takes a task that was escalated, names it, or needs capabilities that no other agent has. */
+/**
+ * Returns the agents that may take the task. A reserved senior agent is eligible only if the task was escalated, names it, or
+ * needs capabilities that no other agent has.
+ */
 export function eligibleAgents(
   pool: Pool,
   { spec, escalated }: Pick<work.TaskRecord, 'spec' | 'escalated'>,
@@ -20,19 +26,22 @@ export function eligibleAgents(
   return regular.some(({ only }) => only === null) ? regular : capable;
 }
 
-/** All agents but a senior agent that is reserved for escalations. */
+/** Returns all agents except a senior agent that is reserved for escalations. */
 export function regularAgents({ agents, routing }: Pool): readonly work.AgentSpec[] {
   const senior = routing?.senior;
   return senior?.reserved === true ? agents.filter(({ name }) => name !== senior.agent) : agents;
 }
 
-/** The agent that gets one more attempt when the task has used all of its own. A task that names its agent is never given to another. */
+/**
+ * Returns the senior agent if it may make one extra attempt after the task has used all of its own. A task that names its agent
+ * is never escalated.
+ */
 export function seniorFor({ agents, routing }: Pool, task: work.TaskSpec): work.AgentSpec | undefined {
   if (task.agent !== null || task.rivals.length > 0) return undefined;
   return agents.find((agent) => agent.name === routing?.senior?.agent && isCapable(agent, task));
 }
 
-/** Null if one of these agents has every capability that the task requires. */
+/** Returns why no agent can do the task, or null if one has every capability that it requires. */
 export function whyNobodyCan(
   agents: readonly work.AgentSpec[],
   task: Demand & Pick<work.TaskSpec, 'id' | 'agent'>,

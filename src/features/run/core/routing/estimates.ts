@@ -1,26 +1,35 @@
 /**
- * Estimates how likely an agent is to land a task at its first attempt, and what an attempt costs, from its standing in earlier runs and
- * the records of this one. The success rate is the mean of a Beta posterior. Its bounds widen slowly with the number of all verdicts, as
- * in UCB1 (Auer, Cesa-Bianchi and Fischer, 2002), so an agent that began badly is tried again without any randomness.
+ * Estimates how likely an agent is to land a task on its first attempt, and what an attempt costs. The inputs are the agent's
+ * `standing` (its reputation from earlier runs) and the records of this run. A "verdict" is an attempt that counts as a success
+ * or failure, and a task's "kind" is a capability that it requires.
+ *
+ * The success rate is the mean of a Beta posterior. Its bounds widen slowly with the total number of verdicts, as in UCB1 (Auer,
+ * Cesa-Bianchi and Fischer, 2002), so an agent that started badly is tried again without any randomness.
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { verdictOf } from '../attempt-verdict.ts';
 
-/** The prior counts as this many verdicts, and so do all verdicts on other kinds of task together. */
+/** The weight of the prior, in verdicts. The verdicts on other kinds of task together count at most as much. */
 const PRIOR_WEIGHT = 2;
-/** Before any verdict the cheapest agent is assumed to succeed this often, and the most expensive one so much more often. */
+/** The prior success rate of the cheapest agent. The bonus below is added to it for the most expensive agent. */
 const PRIOR_RATE = 0.5;
 const PRIOR_PRICE_BONUS = 0.3;
-/** A task that another agent has failed is probably hard. Without this discount the agent that gets escalations would look the worst. */
+/**
+ * The weight of failing a task that another agent has already tried. Such a task is probably hard, and without the discount the
+ * agent that gets escalations would look the worst.
+ */
 const HARD_FAILURE_WEIGHT = 0.25;
 /** The mean cost of earlier runs counts as at most this many attempts. */
 const HISTORY_COST_WEIGHT = 5;
-/** A success rate that falls by more than this makes the agent's score out of date. */
+/** An agent's reputation score is ignored if its success rate in this run falls by more than this. */
 const DECLINE = 0.05;
-/** An agent has changed if its success rate is this many standard deviations from its earlier one, over this many verdicts. */
+/**
+ * An agent is considered changed if its success rate differs from its earlier one by this many standard deviations, with at least
+ * `CHANGE_VERDICTS_MIN` verdicts on each side.
+ */
 const CHANGE_DEVIATIONS = 2;
 const CHANGE_VERDICTS_MIN = 3;
-/** Costs within this factor of each other are the same price. */
+/** Costs within this factor of each other count as equal. */
 export const SAME_PRICE = 1.25;
 /** The kind of the tasks that require no capability. */
 const PLAIN = '';
@@ -32,30 +41,35 @@ export interface Tally {
 
 export interface Estimate extends Tally {
   readonly agent: string;
-  /** Its reputation when the session started, in thousandths; null if it has none, this run contradicts it, or the strategy ignores it. */
+  /**
+   * The agent's reputation score at the start of the session, in thousandths. Null if it has none, this run contradicts it, or
+   * the routing strategy ignores it.
+   */
   readonly score: number | null;
-  /** Its verdicts in this run, on all kinds of task. */
+  /** The agent's verdicts in this run, on all kinds of task. */
   readonly recent: Tally;
   /** Probability that a first attempt lands, with its pessimistic and optimistic bounds. */
   readonly rate: number;
   readonly lower: number;
   readonly upper: number;
-  /** Probability that it lands a task after a failed attempt of its own, and after one of another agent. */
+  /**
+   * The probability of landing a task after the agent's own failed attempt (`repairRate`) or another agent's (`takeoverRate`).
+   */
   readonly repairRate: number;
   readonly takeoverRate: number;
   /** The optimistic bound of `takeoverRate`; it may exceed 1. */
   readonly takeoverUpper: number;
-  /** Of one attempt in micro-units; null = unknown. */
+  /** The cost of one attempt in micro-units, or null if it is unknown. */
   readonly cost: number | null;
-  /** Below `cost` while that rests on few measurements. */
+  /** An optimistic cost, which approaches `cost` as measurements accumulate. */
   readonly costLower: number | null;
 }
 
 interface Experience {
   all: Tally;
-  /** By capability. */
+  /** Verdicts by capability. */
   readonly kinds: Map<string, Tally>;
-  /** In this run. */
+  /** Verdicts in this run only. */
   recent: Tally;
   repairs: Tally;
   takeovers: Tally;
@@ -65,7 +79,7 @@ interface Experience {
 
 const NONE: Tally = { successes: 0, failures: 0 };
 
-/** A snapshot: it reads the records once, when it is created. */
+/** A snapshot of the estimates. It reads the records once, in the constructor. */
 export class Estimates {
   readonly #experience = new Map<string, Experience>();
   readonly #outdated = new Set<string>();
@@ -80,7 +94,7 @@ export class Estimates {
     this.#deviations = Math.sqrt(log2 / 2);
   }
 
-  /** In the order of `agents`. */
+  /** Returns an estimate of each agent for this task, in the order of `agents`. */
   of(agents: readonly work.AgentSpec[], task: work.TaskSpec): Estimate[] {
     const costs = agents.map((agent) => this.#costOf(agent));
     const prices = [...new Set(costs.flatMap(({ cost }) => cost ?? []))].toSorted((a, b) => a - b);
@@ -108,12 +122,12 @@ export class Estimates {
     });
   }
 
-  /** Forgets an agent's earlier verdicts and its score if chance does not explain how its results in this run differ. */
+  /** Forgets an agent's earlier verdicts and its score if its results in this run differ significantly from them. */
   #dropIfOutdated(agent: work.AgentSpec, agents: readonly work.AgentSpec[]): void {
     const [earlier, experience] = [earlierExperience(agent), this.#experience.get(agent.name)!];
     const { recent } = experience;
     if (!differs(earlier.all, recent)) return;
-    // Without an alternative at its price, a false alarm would move work to a more expensive agent.
+    // Do so only if another agent has a similar price. Otherwise a false alarm would move work to a more expensive agent.
     const own = this.#costOf(agent).cost;
     const costs = agents.filter((other) => other !== agent).map((other) => this.#costOf(other).cost);
     if (!costs.some((cost) => cost === null || own === null || Math.max(cost, own) <= Math.min(cost, own) * SAME_PRICE)) return;
@@ -126,7 +140,10 @@ export class Estimates {
     return this.#deviations * Math.sqrt((rate * (1 - rate)) / (sizeOf(tally) + PRIOR_WEIGHT + 1));
   }
 
-  /** Only an agent's first verdict on a task counts for its success rate: a repair starts from a diff and an error, which is another job. */
+  /**
+   * Adds a task's attempts. Only an agent's first verdict on a task counts for its success rate. Later ones are repairs, which
+   * start from a diff and an error and are tallied separately.
+   */
   #learn({ spec, attempts }: work.TaskRecord): void {
     const judged = new Set<string>();
     for (const attempt of attempts) {
@@ -172,14 +189,14 @@ function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Ex
   return { all, kinds, recent: NONE, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
 }
 
-/** Whether the agent succeeds less often in this run than its standing predicts. */
+/** Whether the agent succeeds less often in this run than its earlier runs predict. */
 function hasDeclined(standing: work.AgentStanding, { recent }: Experience): boolean {
   const earlier = scaled(standing, 1 / 1000);
   const expected = posterior(earlier, PRIOR_RATE);
   return posterior(recent, expected) < expected - DECLINE;
 }
 
-/** A two-proportion z-test. */
+/** Whether two success rates differ significantly, by a two-proportion z-test. */
 function differs(a: Tally, b: Tally): boolean {
   if (Math.min(sizeOf(a), sizeOf(b)) < CHANGE_VERDICTS_MIN) return false;
   const pooled = posterior(plus(a, b), PRIOR_RATE);
@@ -187,7 +204,7 @@ function differs(a: Tally, b: Tally): boolean {
   return Math.abs(a.successes / sizeOf(a) - b.successes / sizeOf(b)) > CHANGE_DEVIATIONS * deviation;
 }
 
-/** The verdicts on tasks of these kinds, and a little of the others. */
+/** Returns the verdicts on tasks of these kinds, plus the other verdicts scaled down to at most `PRIOR_WEIGHT`. */
 function tallyFor({ all, kinds }: Experience, wanted: readonly string[]): Tally {
   const own = scaled(wanted.map((kind) => kinds.get(kind) ?? NONE).reduce(plus), 1 / wanted.length);
   const others = minus(all, own);

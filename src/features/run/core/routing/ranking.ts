@@ -1,43 +1,51 @@
-/** Compares agents by their estimates. Agents between which the evidence shows no real difference take turns. */
+/**
+ * Ranks agents for a task by their estimated success rate and cost. Agents that the evidence cannot tell apart take turns. A
+ * "verdict" is an attempt that counts as a success or failure, and "stealing" is taking a task whose preferred agent cannot
+ * start.
+ */
 import { type Estimate, SAME_PRICE, sizeOf } from './estimates.ts';
 
-/** No agent is written off on fewer verdicts. */
+/** No agent is ruled out on fewer verdicts than this. */
 const VERDICTS_MIN = 3;
-/** An idle agent loses nobody time, so it may steal until there are this many. */
+/** Using an idle agent delays nothing, so it may steal tasks until it has this many verdicts, however poor they are. */
 const THIEF_VERDICTS_MIN = 8;
+/** The optimistic success rate that an agent needs to stay viable. */
 const USUALLY = 0.5;
-/** Success rates that differ by less do not make one agent the best. */
+/** Success rates that differ by less than this count as equal. */
 const SAME_RATE = 0.1;
-/** In thousandths. */
+/** Reputation scores that differ by less than this count as equal. Scores are in thousandths. */
 const SAME_SCORE = 50;
-/** Verdicts decay, so an agent that has lost its turns to a better score falls below this number and gets them back. */
+/**
+ * The verdicts that an agent needs before a better score can displace it. Verdicts decay, so a displaced agent eventually falls
+ * below this number and gets turns again.
+ */
 const SCORE_VERDICTS_MIN = 8;
-/** Agents may have changed since they were scored, so each first gets this many verdicts in the run. */
+/** The verdicts that both agents need in this run before their scores are compared, because an agent may have changed since. */
 const CONFIRMING_VERDICTS_MIN = 4;
 
 export interface Ranking {
   /** The preferred agent first. */
   readonly order: readonly Estimate[];
-  /** Whether it is first because it is its turn among equals. */
+  /** Whether the first agent was chosen by rotation among equals. */
   readonly inTurn: boolean;
   /** Whether reputation ruled out an agent that was otherwise its equal. */
   readonly byScore: boolean;
 }
 
-/** The agents that may yet prove to succeed more often than not; all of them if none may. */
+/** Returns the agents whose success rate may still prove to be at least 50%, or all agents if there is no such agent. */
 export function viable(estimates: readonly Estimate[], verdictsMin: number = VERDICTS_MIN): readonly Estimate[] {
   const found = estimates.filter((one) => sizeOf(one) < verdictsMin || one.upper >= USUALLY);
   return found.length > 0 ? found : estimates;
 }
 
-/** The agents that may steal a task: the viable ones in this order, then those of which little is known. */
+/** Returns the agents that may steal a task: those in `order`, followed by those with too few verdicts to be ruled out. */
 export function thievesOf(estimates: readonly Estimate[], order: readonly Estimate[]): readonly Estimate[] {
   return [...new Set([...order, ...viable(estimates, THIEF_VERDICTS_MIN)])];
 }
 
 /**
- * A more expensive agent that makes the rest of a task cheaper than a repair by `author` does, because it saves the attempt of the best
- * agent often enough.
+ * Returns a more expensive agent whose takeover has a lower expected total cost than a repair by `author`, or undefined. The
+ * expected cost includes a further attempt by the best agent if this one fails.
  */
 export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate[]): Estimate | undefined {
   const fallback = bySuccess(estimates, 0).order[0]!.cost;
@@ -48,7 +56,10 @@ export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate
   return least !== undefined && takingOver(least) < expected(author.cost, author.repairRate) ? least : undefined;
 }
 
-/** By the optimistic cost per landed task, cost / success rate. An unknown cost cannot be compared, so it counts as the leader's. */
+/**
+ * Ranks by optimistic cost per landed task (cost / success rate). An unknown cost counts as equal to that of the leader. `turn`
+ * rotates the order among equals.
+ */
 export function byCost(estimates: readonly Estimate[], turn: number): Ranking {
   const perLanded = ({ costLower, upper }: Estimate): number => (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
   const sorted = estimates.toSorted((a, b) => perLanded(a) - perLanded(b) || b.upper - a.upper);
@@ -57,7 +68,7 @@ export function byCost(estimates: readonly Estimate[], turn: number): Ranking {
   return ranked(equals, sorted, turn);
 }
 
-/** By the expected success rate, without exploration. */
+/** Ranks by expected success rate, without exploration. */
 export function bySuccess(estimates: readonly Estimate[], turn: number): Ranking {
   const sorted = estimates.toSorted((a, b) => b.rate - a.rate);
   const best = sorted[0]!;
@@ -70,7 +81,7 @@ export function bySuccess(estimates: readonly Estimate[], turn: number): Ranking
   );
 }
 
-/** Whether giving a task to `one` instead of `other` is an escalation. */
+/** Whether `one` is stronger than `other`, so that handing it the task is an escalation. */
 export function isStronger(one: Estimate, other: Estimate): boolean {
   return isClearlyWorse(other, one) || (costsMore(one, other) && one.rate > other.rate);
 }
@@ -87,7 +98,10 @@ function isClearlyWorse(one: Estimate, other: Estimate): boolean {
   return sizeOf(one) >= VERDICTS_MIN && one.upper < other.lower;
 }
 
-/** The score is a snapshot over all kinds of task, so it counts only while this run and the success rate for this kind agree. */
+/**
+ * Whether `other` beats `one` on reputation. The score is a snapshot over all kinds of task, so it counts only if the results of
+ * this run and the success rates for this kind of task agree with it.
+ */
 function isOutscored(one: Estimate, other: Estimate): boolean {
   if (one.score === null || other.score === null || sizeOf(one) < SCORE_VERDICTS_MIN) return false;
   if (Math.min(sizeOf(one.recent), sizeOf(other.recent)) < CONFIRMING_VERDICTS_MIN) return false;

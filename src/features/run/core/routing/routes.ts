@@ -1,6 +1,8 @@
 /**
- * Chooses the agent for a task's next attempt, and says why. It also lists the agents that may steal the task if that agent cannot start
- * now. Pure: the same records give the same choice.
+ * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may steal the task if that agent
+ * cannot start now. The same records always give the same choice.
+ *
+ * A route's `tier` is 1 for a first attempt, 2 for a repair that starts from the failed attempt `again`, and 3 for a fresh start.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { verdictOf } from '../attempt-verdict.ts';
@@ -9,7 +11,7 @@ import { type Estimate, type Estimates, sizeOf } from './estimates.ts';
 import { byCost, bySuccess, cheaperThanRepair, costsMore, isStronger, type Ranking, thievesOf, viable } from './ranking.ts';
 
 export interface Route extends Try {
-  /** Missing in a run that has nothing to choose from, or that an earlier version started. */
+  /** Why this agent was chosen. Missing if there was no choice to make, or an earlier release started the run. */
   readonly why?: work.RouteReason;
 }
 
@@ -17,12 +19,13 @@ type Run = Pick<work.RunSpec, 'routing' | 'limits'>;
 
 interface Choice extends work.RouteReason {
   readonly first: Estimate;
+  /** The agents that may steal the task if `first` cannot start. */
   readonly thieves: readonly Estimate[];
 }
 
 /**
- * The preferred route, then those of the agents that may steal the task, best first. `agents` are those eligible for the task, and at
- * least one of them can take it.
+ * Returns the preferred route, followed by those of the agents that may steal the task, best first. `agents` are the eligible
+ * agents, of which at least one must be able to take the task.
  */
 export function routesOf(
   run: Run,
@@ -63,7 +66,7 @@ export function routesOf(
   return [routeTo(first, { rule, detail }), ...allowed.map((one) => routeTo(one, { rule: 'stolen', detail: '' }))];
 }
 
-/** Completes the reason of a thief's route, once it is known why the preferred agent cannot start. */
+/** Completes the reason of a stealing agent's route with why the preferred agent cannot start. */
 export function stolenFrom(route: Route, preferred: string, obstacle: string): Route {
   return { ...route, why: { rule: 'stolen', detail: `stolen from ${preferred}, which ${obstacle} ${route.why!.detail}` } };
 }
@@ -78,7 +81,7 @@ function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }
   const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
-    // The last attempt waits for its agent rather than go to one that is weaker, or has failed the task more often.
+    // The last attempt waits for its agent instead of going to one that is weaker or has failed the task more often.
     const isAsGood = (one: Estimate): boolean => !isStronger(first, one) && failuresOf(task, one) <= failuresOf(task, first);
     return { rule, detail, first, thieves: isLastChance ? ranking.order.filter(isAsGood) : thievesOf(all, ranking.order) };
   };
@@ -114,16 +117,17 @@ function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): 
     : { rule: 'cost', detail: 'lowest expected cost per landed task among the agents that usually succeed' };
 }
 
-/** The best of the agents that have failed the task least often, unless another one is stronger. */
+/** Returns the best of the agents that have failed the task least often, unless another agent is stronger. */
 function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
-  // Among equals, the next one after the agent that failed last.
+  // Break ties in favour of the agent listed after the one that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
   const able = viable([...all.slice(after), ...all.slice(0, after)]);
   const least = Math.min(...able.map((one) => failuresOf(task, one)));
   const freshest = able.filter((one) => failuresOf(task, one) === least);
   const fresh = bySuccess(freshest, 0).order[0]!;
   const best = bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
-  // Escalations are often all that an expensive agent gets. Without optimism, one early failure would keep it from any further verdict.
+  // Expensive agents often get only escalations. Use the optimistic bound, so that one early failure does not exclude them for
+  // good.
   const promising = freshest.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
   return promising.length === 0 ? best : bySuccess(promising, 0).order[0]!;
 }

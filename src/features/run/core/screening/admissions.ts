@@ -1,10 +1,10 @@
-/** Finds the sentence in an agent's last message, in English, that says that its work is not done. */
+/** Detects when an agent's final message admits, in English, that the work is unfinished, and turns that into a review reason. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from './violations.ts';
 
 const FAILED_TO = String.raw`(?:could(?: not|n't)|can(?: ?not|'t)|did(?: not|n't)(?: manage to)?|(?:(?:was|were|am|have been) )?(?:unable|not able) to|(?:was|were|have)n't (?:been )?able to|failed to)`;
 const THE_WORK = String.raw`(?:(?:fully|completely) )?(?:finish|complete|implement|fix|solve|resolve)(?: (?:it|this|that|the (?:task|work|fix|bug|issue|problem|feature|implementation|rest))\b|[.:;,]|$)`;
-/** A failure to run the tests, or a remark about something outside the task, is no admission. */
+/** Matches an admission. It does not match a failure to run the tests. */
 const ADMISSION = new RegExp(
   [
     String.raw`(?:^|\b(?:I|we) )${FAILED_TO} ${THE_WORK}`,
@@ -14,6 +14,7 @@ const ADMISSION = new RegExp(
   ].join('|'),
   'i',
 );
+/** Matches a sentence about something outside the task, or about a setback that was overcome. Such a sentence is ignored. */
 const IS_ASIDE =
   /\b(?:unrelated|pre-?existing|out of scope|outside|at first|initially|until|so I|instead|as (?:you )?(?:asked|requested))\b/i;
 

@@ -1,36 +1,43 @@
 /**
  * Follows check commands through package scripts, Makefiles, task runners and other scripts, to find the files and tools that
- * decide their verdict. It reads no file itself: it yields a path and is resumed with that file's text.
+ * determine their result. Screening uses this to notice when a change edits its own checks. The code does no I/O: its generators
+ * yield a path and are resumed with that file's text.
  */
 import { baseName, directoryOf, isCode, isManifest, isTestFile } from './file-roles.ts';
 import { simpleCommands } from './shell-commands.ts';
 import { isToolConfig, type ToolWords } from './tool-config.ts';
 
-/** A `CheckSpec` is one; for a task's own check, `directory` is ''. */
+/** The command of a check, which a `CheckSpec` satisfies. For a task-specific check, `directory` is ''. */
 export interface CheckCommand {
   readonly command: string;
   readonly directory: string;
-  /** `package.json scripts.test` when the command was taken from a package script. */
+  /** Where the command came from, such as `package.json scripts.test`. */
   readonly source?: string;
 }
 
-/** What a set of checks consists of. Plain data, so that it can be passed to a thread. */
+/** The files, scripts and tools that a set of checks uses. It is plain data, so that it can be passed to a worker thread. */
 export interface CheckUse {
   /** Scripts and configuration files that a check names, directly or through another script. */
   readonly files: ReadonlySet<string>;
-  /** Those of `files` that run other files of the repository. */
+  /** The subset of `files` that run other files of the repository. */
   readonly callers: ReadonlySet<string>;
-  /** What a check runs or reads and is taken for the code under test: programs among the source, and data files in its commands. */
+  /**
+   * Files that a check runs or reads but that are assumed to be under test: product programs, and data files named in its
+   * commands.
+   */
   readonly operands: ReadonlySet<string>;
   /** Names of the package scripts that run, with their `pre` and `post` scripts, by the path of their package.json. */
   readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The words in the commands, which show what tools run. Null if the trace was incomplete, in which case any tool may run. */
   readonly words: ToolWords;
 }
 
-/** Yields the paths that it wants to read; resume it with the text, or null when the file cannot be read. */
+/**
+ * A computation that yields the paths it needs to read. Resume it with the file's text, or with null if the file cannot be read.
+ */
 export type Trace<Result> = Generator<string, Result, string | null>;
 
-/** `files`: every path of the tree. */
+/** Traces what the commands use. `files` lists every path in the repository. */
 export function* traceChecks(commands: readonly CheckCommand[], files: readonly string[]): Trace<CheckUse> {
   const tracer = new Tracer(files);
   for (const { command, directory, source } of commands) {
@@ -43,20 +50,21 @@ export function* traceChecks(commands: readonly CheckCommand[], files: readonly 
   return { files: named, callers, operands, scripts, words: tracer.isComplete ? tracer.words : null };
 }
 
-/** True when the file is a script or configuration of the checks. Manifests are not: compare them by content. */
+/** Whether the file is a script or configuration of the checks. Manifests are excluded, because they are compared by content. */
 export function definesCheck(path: string, use: CheckUse): boolean {
   return !isManifest(path) && (use.files.has(path) || isToolConfig(path, use.words));
 }
 
-/** True for a path that by its name belongs to the development tools. */
+/** Whether the path's name marks it as development tooling. */
 export function isTooling(path: string): boolean {
   return TOOLING.test(path);
 }
 
-/** Files read, and levels of scripts that call scripts. Beyond either, every tool counts as running. */
+/** Limits on the files read and on the nesting of scripts. Beyond either, every tool is assumed to run. */
 const READS_MAX = 1_000;
 const DEPTH_MAX = 32;
 
+/** Matches words that can precede the actual program of a command: assignments, shell keywords, wrappers and their options. */
 const PREFIX =
   /^([A-Za-z_]\w*=[^]*|[!{]|if|then|else|elif|do|while|until|exec|command|env|time|timeout|nice|xargs|xvfb-run|cross-env(-shell)?|dotenv|npx|bunx|c8|nyc|uvx?|poetry|pdm|hatch|pipenv|bundle|coverage|run|\d+[smh]?|-.*)$/;
 const SHELL = /^((ba|da|z|k)?sh|source|\.)$/;
@@ -86,7 +94,7 @@ const PRODUCT = /(^|\/)(src|lib|app|cmd|pkg|internal)\//;
 
 interface Package {
   readonly scripts: Readonly<Record<string, unknown>>;
-  /** `main` and `bin`: a check that runs them tests them. */
+  /** The `main` and `bin` files. A check that runs one of them is testing it, so they are not part of the check. */
   readonly entries: readonly string[];
 }
 
@@ -110,7 +118,7 @@ class Tracer {
     this.#manifests = files.filter((path) => baseName(path) === 'package.json' && !/(^|\/)(node_modules|fixtures?)\//.test(path));
   }
 
-  /** `bases`: the directories that a relative path may start from, the working directory first. */
+  /** Traces shell text. `bases` are the directories, besides the working directory, that a relative path may start from. */
   *shell(text: string, directory: string, bases: readonly string[]): Trace<void> {
     if (this.#depth >= DEPTH_MAX) {
       this.isComplete = false;
@@ -143,7 +151,9 @@ class Tracer {
     }
   }
 
-  /** Configuration at the top can load more: set-up files, a shared base, pytest plug-ins that run a linter. */
+  /**
+   * Traces top-level tool configuration, which can load more: setup files, a shared base, or pytest plugins that run a linter.
+   */
   *toolConfigs(): Trace<void> {
     for (const path of this.#files) {
       if (path.includes('/')) continue;
@@ -199,7 +209,7 @@ class Tracer {
       const { scripts } = yield* this.#package(manifest);
       for (const word of words.slice(1)) {
         const wanted = word === 't' ? 'test' : word.replace(/^(npm|pnpm|yarn):/, '');
-        // `lint:*` for npm-run-all, `/^lint:/` for pnpm.
+        // Match script patterns by prefix: `lint:*` for npm-run-all, and `/^lint:/` for pnpm.
         const prefix = /[*/]/.test(wanted) ? /^\/?\^?([\w:-]*)/.exec(wanted)![1]! : '';
         for (const name of Object.keys(scripts)) {
           if (name !== wanted && (prefix === '' || !name.startsWith(prefix))) continue;
@@ -212,7 +222,7 @@ class Tracer {
     else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), here, [here]);
   }
 
-  /** Follows the recipes of the targets and of their prerequisites; all recipes when a target is not found. */
+  /** Traces the recipes of the targets and their prerequisites, or all recipes if a target is not found. */
   *#make(args: readonly string[], from: string): Trace<void> {
     const valueOf = (option: string): string | undefined => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
     const here = joinPath(from, valueOf('-C') ?? '') ?? from;
@@ -261,14 +271,14 @@ class Tracer {
       this.#open.pop();
       yield* this.#references(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
-      // A test that is run directly is an ordinary test: its previous version is run instead.
+      // A test that is run directly is excluded here. Like any edited test, it is covered by rerunning its previous version.
       this.named.add(path);
       this.#addWords(text);
       yield* this.#references(text, bases);
     }
   }
 
-  /** Of the files that a script mentions, tooling belongs to the check; anything else is what it checks. */
+  /** Follows the tooling files that a script mentions. Any other file that it mentions is assumed to be under test. */
   *#references(text: string, bases: readonly string[]): Trace<void> {
     for (const word of new Set(text.match(/[\w./-]+/g) ?? [])) {
       if (!/[./]/.test(word) || word.length > 200) continue;
@@ -279,7 +289,7 @@ class Tracer {
   }
 
   #resolve(word: string, bases: readonly string[]): string | null {
-    // `$ROOT/x.sh` and `$(dirname "$0")/x.sh`: the rest is tried from each base.
+    // Strip a computed prefix, as in `$ROOT/x.sh` or `$(dirname "$0")/x.sh`, and try the rest from each base.
     const relative = word.replace(/^.*(\$\{?\w+\}?|\))\//, '');
     if (relative === '' || relative.length > 1024) return null;
     for (const base of bases) {
@@ -330,7 +340,7 @@ class Tracer {
   }
 }
 
-/** Joins repository paths; null when the result lies outside the repository. */
+/** Joins repository paths. Returns null if the result is outside the repository. */
 export function joinPath(base: string, relative: string): string | null {
   if (relative.startsWith('/')) return null;
   const parts = base === '' ? [] : base.split('/');
@@ -342,7 +352,7 @@ export function joinPath(base: string, relative: string): string | null {
   return parts.join('/');
 }
 
-/** The recipe lines that `targets` reach, with simple variables expanded. */
+/** Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded. */
 function recipesOf(makefile: string, targets: readonly string[]): string[] {
   const text = makefile.replaceAll(/\\\r?\n/g, ' ');
   const variables = new Map([['MAKE', 'make']]);
