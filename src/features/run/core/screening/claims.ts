@@ -1,15 +1,18 @@
-/** What a task's claims permit: the paths that it may change, and the files that it names explicitly. */
+/** Matches paths against a task's claims: the globs of the paths that the task may change. */
 import { compileGlob } from '../../../../core/structures/glob.ts';
 import { baseName } from './file-roles.ts';
 
 export interface Claims {
-  /** True when the task may change this path. A task without claims may change any path. */
+  /** Whether the task may change this path. A task without claims may change any path. */
   covers(path: string): boolean;
-  /** True when a claim ends in the file's own name, so that its author meant this file and not whatever a wildcard matches. */
+  /**
+   * Whether a claim ends in this file's literal name, which shows that its author meant this file and did not match it by a
+   * wildcard.
+   */
   names(path: string): boolean;
 }
 
-/** Compiles claims once, for many paths. An invalid glob covers nothing. */
+/** Compiles claims for matching many paths. An invalid glob covers nothing. */
 export function compileClaims(patterns: readonly string[]): Claims {
   const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
   return {

@@ -1,4 +1,7 @@
-/** The names of the packages that a manifest declares, to tell a new dependency from a new version of a known one. */
+/**
+ * Reads the package names that manifests declare, so that screening can tell a new dependency from a new version of an existing
+ * one.
+ */
 import { parse as parseToml } from 'smol-toml';
 import type { Versions } from './manifest-changes.ts';
 
@@ -7,7 +10,10 @@ type Table = Readonly<Record<string, unknown>>;
 interface Format {
   readonly file: RegExp;
   readonly ecosystem: string;
-  /** May throw. A package from outside its registry is named with its source, so that a changed source is new. */
+  /**
+   * Returns the declared packages, and may throw. A package from outside the registry includes its source, so a changed source
+   * counts as new.
+   */
   readonly read: (text: string) => readonly string[];
 }
 
@@ -61,14 +67,17 @@ const FORMATS: readonly Format[] = [
   },
 ];
 
-/** Sample projects and installed packages add nothing to the project. */
+/** Directories of test fixtures and installed packages, whose manifests are not the project's own. */
 const NOT_OWN = /(^|\/)(_{0,2}fixtures?_{0,2}|testdata|node_modules)\//;
 
 export function declaresDependencies(path: string): boolean {
   return formatOf(path) !== undefined;
 }
 
-/** One line for each manifest that gains packages. A package that another of these files had before was only moved. Never throws. */
+/**
+ * Returns one message for each manifest that gains packages. A package that any of these manifests already declared counts as
+ * moved, not new. Never throws.
+ */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
     const format = formatOf(path);
@@ -171,7 +180,7 @@ function requirements(text: string): string[] {
   return text.split('\n').flatMap((line) => requirement(line.replace(/(^|\s)#.*/, '')));
 }
 
-/** A PEP 508 requirement, or a line of a requirements file that names a URL or another index. */
+/** Parses a PEP 508 requirement, or a line of a requirements file that names a URL or another index. */
 function requirement(text: string): string[] {
   const line = text.trim();
   const url = /\b(?:[a-z]{2,3}\+)?(?:https?|ssh|git):\/\/[^\s;]+/.exec(line)?.[0];
@@ -180,12 +189,12 @@ function requirement(text: string): string[] {
   return url === undefined ? [] : [withoutRevision(url)];
 }
 
-/** PEP 503 */
+/** Normalizes a package name as in PEP 503. */
 const pythonName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
 
 function goMod(text: string): string[] {
   const code = text.replaceAll(/\/\/.*/g, '').replaceAll(/^(?:exclude|retract)[ \t]*(?:\([^()]*\)|.*)/gm, '');
-  // A major version is part of the module's path.
+  // A module's path includes its major version. Strip it, so that an upgrade is not a new dependency.
   const modules = matches(code, /(?:^(?:require[ \t(]+|[ \t]*)|=>[ \t]*)"?([\w-]+\.[\w./~-]+)"?[ \t]+v\d/gm);
   return modules.map((path) => path.replace(/[/.]v\d+$/, ''));
 }
@@ -233,7 +242,7 @@ function versionCatalog(text: string): string[] {
 
 const from = (name: string, source: unknown): string =>
   typeof source === 'string' ? `${name} from ${withoutRevision(source)}` : name;
-/** Also without credentials. */
+/** Strips the revision and any credentials from a URL. */
 const withoutRevision = (url: string): string => url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
 const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);
@@ -244,7 +253,7 @@ const table = (value: unknown): Table =>
 const entries = (...sections: readonly unknown[]): [string, unknown][] =>
   sections.flatMap((section) => Object.entries(table(section)));
 
-/** Every string in a value, at any depth. */
+/** Returns every string in a value, at any depth. */
 function strings(value: unknown): string[] {
   if (typeof value === 'string') return [value];
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(strings) : [];

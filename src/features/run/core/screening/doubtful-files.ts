@@ -1,33 +1,38 @@
 /**
- * Files whose path does not settle whether they are code or what judges it. Restoring one with the previous tests can hide a break,
- * and so can leaving it, so a change that edits one is tried both ways.
+ * Identifies files whose path does not show whether they are product code or part of the tests. To verify a change, Skein runs
+ * the previous tests against the new code. Either restoring or keeping such an ambiguous file could hide a regression, so a
+ * change that edits one is tried both ways.
  */
 import { type CheckUse, isTooling } from './check-scripts.ts';
 import { baseName, isCiFile, isCode, isDocument, isLockFile, isManifest, isRepositoryConfig, isTestFile } from './file-roles.ts';
 import { isToolConfig } from './tool-config.ts';
 
+/** Directories that unambiguously contain tests. */
 const CERTAIN_DIRECTORY =
   /(^|\/)(tests|__\w+__|e2e|cypress|test[-_]?(d|utils?|helpers?|support|suite|data|files|cases|fixtures|resources))\/|^(test|specs?|fixtures?|mocks?)\/|(^|\/)src\/test\/|^(packages|apps|crates)\/(.+\/)?(?<!src\/|lib\/)(test|spec)\//i;
 const TEST_CASES =
   /[._-](tests?|spec|e2e|cy|test-d|tst)\.\w+$|(^|\/)(test_[^/]*\.py|tests\.(py|rs))$|^tests?\.\w+$|\.bats$|(Tests?|Spec|IT)\.\w+$/;
 const HELPER =
   /(^|\/)(testing|test[-_]?(kit|lib|utils?|helpers?|support)|harness|matchers|assertions)[/.]|(^|\/)internal\/(assert|require)\//i;
-/** Names of directories that say nothing about the files in them. */
+/** Directory names that are too generic to identify the files in them. */
 const COMMON_DIRECTORY = /^(src|lib|app|apps|pkg|packages|crates|internal|main|\..*)$/;
 
-/** True for a file that by its name holds tests, and not what they share. */
+/** Whether the file's name marks it as containing test cases, as opposed to shared test helpers. */
 export function holdsTestCases(path: string): boolean {
   return isCode(path) && TEST_CASES.test(path);
 }
 
-/** True for a file that counts as a test or a check script and may be code under test: `src/snapshot/store.js`. */
+/** Whether a file that is classified as a test or check script may really be product code, such as `src/snapshot/store.js`. */
 export function mayBeCode(path: string, use: CheckUse): boolean {
   if (!isCode(path) || holdsTestCases(path) || isToolConfig(path, use.words)) return false;
   if (isTestFile(path)) return !CERTAIN_DIRECTORY.test(path);
   return use.files.has(path) && !use.callers.has(path) && !isTooling(path);
 }
 
-/** True for a file that counts as code and may decide a verdict: a program that a check runs, its input, or a helper of tests. */
+/**
+ * Whether a file that is classified as product code may decide a check's result: a program that a check runs, its input, or a
+ * test helper.
+ */
 export function mayJudge(path: string, use: CheckUse): boolean {
   if (isTestFile(path) || isManifest(path) || isLockFile(path)) return false;
   if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path))
@@ -35,7 +40,10 @@ export function mayJudge(path: string, use: CheckUse): boolean {
   return isCode(path) && HELPER.test(path);
 }
 
-/** What a test would write to read this file or its directory; nothing for a file that cannot hold expected values. */
+/**
+ * Returns the strings that a test would contain if it read this file or its directory. Returns none for a file that cannot
+ * contain expected values.
+ */
 export function referencesTo(path: string): string[] {
   if ([isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig].some((is) => is(path)) || path.includes('\n'))
     return [];
@@ -46,11 +54,14 @@ export function referencesTo(path: string): string[] {
   return [baseName(path), ...directories.flatMap((name) => [`${name}/`, `${name}'`, `${name}"`])];
 }
 
-/** True when tests refer to the file in a way that the code does not. `referrers`: the files that contain each reference. */
+/**
+ * Whether tests refer to the file in a way that product code does not. `referrers` maps each string from `referencesTo` to the
+ * files that contain it.
+ */
 export function isReadByTests(path: string, referrers: ReadonlyMap<string, ReadonlySet<string>>, use: CheckUse): boolean {
-  // Comments in the code mention documents without reading them.
+  // Product code often mentions a document in comments without reading it, so such mentions are ignored.
   const isProse = isDocument(path) && !path.endsWith('.txt');
-  // Rust runs the examples of a document that its source includes.
+  // Rust runs the examples in a document that its source includes.
   const isTest = (file: string): boolean => isTestFile(file) || use.files.has(file) || (isProse && file.endsWith('.rs'));
   return referencesTo(path).some((reference) => {
     const files = [...(referrers.get(reference) ?? [])].filter(isCode);

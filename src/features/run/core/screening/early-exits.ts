@@ -1,8 +1,11 @@
-/** Code that can end a test process successfully before its tests are through. It reads text only. */
+/**
+ * Finds code that can make a test process exit successfully before its tests have finished, and rewrites it to fail so that a
+ * trial run shows whether it is reached. It works on text alone.
+ */
 
 const EXIT_CALL =
   /(?<![\w.])(?<head>(?:process\.(?:exit|reallyExit)|os\.(?:Exit|_exit)|syscall\.Exit|sys\.exit|System\.exit|SystemExit|exit|quit)\()\s{0,4}0?\s{0,4}\)/g;
-/** Each pattern with what makes the process fail instead. */
+/** Each pattern with a replacement that makes the process fail instead. 97 is an arbitrary non-zero exit code. */
 const EXITS: readonly (readonly [pattern: RegExp, failing: string])[] = [
   [EXIT_CALL, '$<head>97)'],
   [/\braise SystemExit\b(?!\()/g, 'raise SystemExit(97)'],
@@ -14,7 +17,7 @@ export function endsProcess(line: string): boolean {
   return EXITS.some(([pattern]) => line.search(pattern) >= 0);
 }
 
-/** `after`, with the exits that it adds to `before` made to fail; `after` itself when it adds none. */
+/** Returns `after` with the exits that `before` lacks rewritten to fail, or unchanged if it adds none. */
 export function withFailingExits(before: string, after: string): string {
   const old = before.split('\n').filter(endsProcess);
   const lines = after.split('\n');

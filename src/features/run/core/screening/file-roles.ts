@@ -4,7 +4,7 @@
  */
 
 export const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
-/** '' for a path at the top. */
+/** Returns the directory of a path, or '' for a top-level path. */
 export const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const folded = (path: string): string => path.normalize('NFC').toLowerCase();
 
@@ -31,14 +31,14 @@ export function isTestFile(path: string): boolean {
   return TEST_NAME.test(lower) && !isDocument(lower) && !isManifest(lower) && !/(^|\/)[jt]sconfig[^/]*\.json$/.test(lower);
 }
 
-/** True for source files of the common languages. */
+/** Whether the path is a source file in a common language. */
 export function isCode(path: string): boolean {
   return /\.([cm]?[jt]sx?|vue|svelte|astro|pyi?|go|rs|rb|php|java|kts?|scala|groovy|cs|swift|exs?|[ch](c|pp|xx)?|(ba|z)?sh|bats|pl|lua|dart)$/i.test(
     path,
   );
 }
 
-/** True for prose. */
+/** Whether the path is documentation or other prose. */
 export function isDocument(path: string): boolean {
   const name = baseName(folded(path));
   if (name === 'cmakelists.txt' || isManifest(path)) return false;
@@ -50,7 +50,7 @@ export function isMedia(path: string): boolean {
   return /\.(png|jpe?g|gif|webp|avif|ico|icns|bmp|tiff?|svg|pdf|woff2?|[ot]tf|eot|mp[34]|wav|ogg|webm|mov)$/i.test(path);
 }
 
-/** Each lock file with the manifests that it is generated from. */
+/** Maps each lock file to the manifests that it is generated from. */
 const LOCK_FILES: ReadonlyMap<string, readonly string[]> = new Map([
   ['package-lock.json', ['package.json']],
   ['npm-shrinkwrap.json', ['package.json']],
@@ -81,7 +81,7 @@ export function isLockFile(path: string): boolean {
   return LOCK_FILES.has(baseName(folded(path)));
 }
 
-/** True when `lock` is generated from `manifest`: it lies beside it or, in a workspace, in a directory above. */
+/** Whether `lock` is generated from `manifest`. It must be in the same directory or, in a workspace, in a parent directory. */
 export function isLockFileOf(lock: string, manifest: string): boolean {
   const directory = directoryOf(lock);
   return (
@@ -90,7 +90,7 @@ export function isLockFileOf(lock: string, manifest: string): boolean {
   );
 }
 
-/** True for files that declare dependencies. Several of them hold scripts and tool settings too. */
+/** Whether the file declares dependencies. Several such files also contain scripts and tool settings. */
 export function isManifest(path: string): boolean {
   const lower = folded(path);
   return (
@@ -108,11 +108,11 @@ const CI_FILES: readonly RegExp[] = [
 ];
 const NOT_CI = /^\.(github|gitlab|forgejo|gitea)\/((issue|discussion|pull_request|merge_request)_templates?\/|funding\.ya?ml$)/;
 
-/** True for what a CI server or a git hook runs. Documents, images and issue templates in those directories are not CI. */
+/** Whether a CI server or git hook runs the file. Documents, images and issue templates in CI directories do not count. */
 export function isCiFile(path: string): boolean {
   const lower = folded(path);
   if (!CI_FILES.some((pattern) => pattern.test(lower)) || NOT_CI.test(lower)) return false;
-  // Agentic workflows are written in Markdown.
+  // GitHub's agentic workflows are written in Markdown, so documents count in this directory.
   if (lower.startsWith('.github/workflows/')) return baseName(lower) !== 'readme.md';
   return !isDocument(lower) && !isMedia(lower) && !isRepositoryConfig(lower);
 }

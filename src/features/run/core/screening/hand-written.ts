@@ -1,23 +1,24 @@
 /**
- * Which files people write: what a run plans, edits and counts. Everything else is somebody else's or a program's: generated,
- * vendored, minified, locked. Pure: it is handed a path, the beginning of the text and what `.gitattributes` says; what git
- * ignores never gets here, because only tracked files are asked about. Markers and names follow GitHub's linguist, narrowed:
- * a mark counts only in the comment at the top of a file, and only where it speaks about the file itself.
+ * Tells hand-written files, which a run plans for, edits and counts, from generated, vendored, minified and lock files. It
+ * decides from the path, the beginning of the text and `.gitattributes`, and is called only for tracked files.
+ *
+ * The names and markers follow GitHub Linguist, but are stricter: a marker such as "do not edit" counts only in the file's header
+ * comment, and only if it refers to the file itself.
  */
 import { compileGlob } from '../../../../core/structures/index.ts';
 
-/** What an attribute file says about a path; null = nothing. */
+/** The `linguist-generated` and `linguist-vendored` attributes of a path. Null means that the attribute is not set. */
 export interface LinguistSays {
   readonly generated: boolean | null;
   readonly vendored: boolean | null;
 }
 export type Linguist = (path: string) => LinguistSays;
 
-/** More lines of attributes than this belong to no repository that people read. */
+/** The most attribute rules that are read, which is far more than real repositories have. */
 const RULES_MAX = 2000;
-/** Leading comment lines that are looked at: a mark stands above or right below the licence. */
+/** How many leading lines are searched for a marker, which is usually above or just below the licence. */
 const HEADER_LINES_MAX = 60;
-/** Mean line length of code that nobody wrote by hand; linguist takes 110, which hits data tables. */
+/** The mean line length above which code counts as minified. Linguist uses 110, which also matches data tables. */
 const MINIFIED_MEAN = 250;
 const MINIFIED_CHARS = 1000;
 
@@ -30,12 +31,15 @@ const BY_NAME =
   /(?:[.-]min\.(?:[cm]?js|css)|\.(?:bundle|pack)\.js|\.(?:js|css|[cm]js)\.map|\.snap|\.(?:gen|generated|g)\.[a-z]+|\.pb\.[a-z]+|_pb2(?:_grpc)?\.pyi?|_pb\.(?:d\.ts|js)|\.designer\.cs)$/i;
 const SOURCE = /\.(?:[cm]?[jt]sx?|css|html?|svg|json)$/i;
 
-/** True for a file that a person keeps. O(head). `head` = the file's beginning; 8,192 characters get past a licence header. */
+/**
+ * Whether people maintain the file. `head` is the beginning of its text, and 8,192 characters are enough to get past a licence
+ * header.
+ */
 export function isHandWritten(path: string, head: string, linguist: Linguist = () => NOTHING): boolean {
   const says = linguist(path);
   if (says.generated === true || says.vendored === true || LOCKED.test(path)) return false;
   const byPath = VENDORED.test(path) || BUILT.test(path) || BY_NAME.test(path);
-  // What the repository says in so many words beats what a name suggests.
+  // An explicit attribute overrides what the path suggests.
   if (byPath && says.vendored !== false && says.generated !== false) return false;
   if (says.generated === false) return true;
   return !isMinified(path, head) && !header(head).some(marks);
@@ -46,8 +50,8 @@ const DECLARATIONS = /\.d\.[cm]?ts$/;
 const EMITTED = /(?:\.d)?\.[cm]?[jt]sx?$/;
 
 /**
- * What a compiler wrote beside its sources: `v4/core.cjs` with `v4/core.d.cts` where `src/v4/core.ts` is tracked too. Both have to
- * be there, because a hand-written `index.js` over `src/index.ts` is common.
+ * Returns the paths that are committed compiler output, such as `v4/core.cjs` and `v4/core.d.cts` for `src/v4/core.ts`. Both the
+ * source and a declaration file must exist, because a hand-written `index.js` beside `src/index.ts` is common.
  */
 export function compiledAmong(paths: readonly string[]): ReadonlySet<string> {
   const mirrored = new Set<string>();
@@ -70,7 +74,7 @@ function isMinified(path: string, head: string): boolean {
   return head.length / head.split('\n').length > MINIFIED_MEAN;
 }
 
-/** Text of the comments before the first statement; `'use strict'` and a shebang may stand between them. */
+/** Returns the comment lines before the first statement, skipping a shebang and directives such as `'use strict'`. */
 function header(head: string): string[] {
   const found: string[] = [];
   let end: RegExp | null = null;
@@ -106,7 +110,7 @@ function header(head: string): string[] {
   return found;
 }
 
-/** True when a comment line says that a program wrote this file. What stands in quotes is spoken about, not said. */
+/** Whether a comment line marks the file as generated. Quoted text is ignored, because it only mentions a marker. */
 function marks(comment: string): boolean {
   const said = comment.replaceAll(/`[^`]*`|"[^"]*"|'[^'\s][^']*'/g, ' ').replace(/^[\s*#!/]+/, '');
   return (
@@ -126,7 +130,10 @@ function marks(comment: string): boolean {
 
 const NOTHING: LinguistSays = { generated: null, vendored: null };
 
-/** Reads the tracked attribute files: `directory` is where each stands, '' = top. Deeper files and later lines win. */
+/**
+ * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top. Deeper files and later lines
+ * win.
+ */
 export function linguistOf(files: readonly { readonly directory: string; readonly text: string }[]): Linguist {
   const rules: { matches(path: string): boolean; readonly says: Partial<LinguistSays> }[] = [];
   const byDepth = files.toSorted(
@@ -159,12 +166,16 @@ function saysOf(attributes: readonly string[]): Partial<LinguistSays> | null {
   return Object.keys(says).length === 0 ? null : says;
 }
 
-/** A pattern without a slash is a name at any depth; with one it is a path from where the file stands. Directories never match. */
+/**
+ * Compiles a `.gitattributes` pattern. Without a slash it matches a file name at any depth, and with one it is relative to
+ * `directory`. Directories never match.
+ */
 function matcher(pattern: string, directory: string): ((path: string) => boolean) | null {
   const anchored = pattern.replace(/^\//, '');
   const below = directory === '' ? '' : `${directory}/`;
   const named = !pattern.includes('/');
-  // A claim's glob also covers what lies below a name; an attribute does not, so the last segment is matched as a pattern alone.
+  // `compileGlob` also matches everything below a matched directory, which an attribute pattern does not. So compare the depth,
+  // or match only the last segment.
   const glob = compileGlob(named ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
   if (!glob.ok || pattern.endsWith('/')) return null;
   const depth = anchored.includes('**') ? null : anchored.split('/').length;

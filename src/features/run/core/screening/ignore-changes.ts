@@ -1,13 +1,16 @@
-/** Decides whether an edit of a .gitignore file matters: most only add a build product. */
+/**
+ * Decides whether an edit of a `.gitignore` file needs review. Most edits only add a build product, but one could expose secrets
+ * or hide tracked files.
+ */
 import { compileGlob } from '../../../../core/structures/glob.ts';
 import { directoryOf } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 
 const SENSITIVE = /\.env(rc)?\b|secret|credential|token|\.(pem|key|p12|npmrc|skein)\b/i;
-/** New patterns times files that are compared. Beyond it a person looks instead. */
+/** The limit on new patterns × files to compare. Beyond it the edit is held for review instead. */
 const COMPARISONS_MAX = 2_000_000;
 
-/** Why the edit needs a review, or null. Linters and formatters skip ignored files even when those are tracked. */
+/** Returns why the edit needs review, or null. Ignoring a tracked file matters because linters and formatters then skip it. */
 export function ignoreConcern(path: string, { before, after }: Versions, files: readonly string[]): string | null {
   if (before === null || after === null) return 'cannot be read';
   const [old, next] = [patternsOf(before), patternsOf(after)];

@@ -4,7 +4,7 @@ import type { CheckUse } from './check-scripts.ts';
 import { baseName } from './file-roles.ts';
 import { runsTool } from './tool-config.ts';
 
-/** A file before and after a change: '' where it does not exist, null where it cannot be read. */
+/** The text of a file before and after a change. It is '' if the file does not exist, and null if it cannot be read. */
 export interface Versions {
   readonly before: string | null;
   readonly after: string | null;
@@ -17,17 +17,17 @@ export interface ManifestChanges {
 }
 
 type Table = Readonly<Record<string, unknown>>;
-/** The entries of one version that matter, by name. */
+/** The entries of one version of a manifest that affect dependencies or checks, by name. */
 type Entries = { readonly dependencies: Table; readonly checks: Table };
 
-/** `use`: null when the checks are not known. Never throws. */
+/** Returns the entries that changed. `use` describes what the checks run, or is null if that is unknown. Never throws. */
 export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
   const [old, next] = [before, after].map((text) => entriesOf(path, text, use));
   if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
   return { dependencies: differences(old.dependencies, next.dependencies), checks: differences(old.checks, next.checks) };
 }
 
-/** False when a lock file differs only in the version of the project's own packages. Never throws. */
+/** Whether a lock file changed in more than the versions of the project's own packages. Never throws. */
 export function changesLockedPackages(path: string, { before, after }: Versions): boolean {
   if (before === null || after === null) return true;
   try {
@@ -84,14 +84,17 @@ function entriesOf(path: string, text: string | null, use: CheckUse | null): Ent
 const NPM_DEPENDENCIES =
   'dependencies devDependencies optionalDependencies peerDependencies peerDependenciesMeta overrides resolutions pnpm workspaces packageManager';
 const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall', 'prepare'];
-/** Sections of package.json by the tool that reads them; null = loaded implicitly. */
+/**
+ * Maps sections of package.json to the tool that reads them. Null means that the section may be loaded without its tool being
+ * named.
+ */
 const NPM_SECTIONS = new Map<string, string | null>([
   ...['jest', 'ava', 'mocha', 'tap', 'babel', 'wireit', 'config', 'ts-node', 'nx'].map((name) => [name, null] as const),
   ...['eslintConfig', 'eslintIgnore', 'standard', 'xo'].map((name) => [name, 'eslint'] as const),
   ['c8', 'coverage'],
   ['nyc', 'coverage'],
 ]);
-/** Fields of npm itself, whose names may also occur in a command. */
+/** npm's own fields. Their names may also occur in a command, but they are not tool settings. */
 const NPM_FIELDS =
   /^(scripts|exports|imports|files|bin|browser|directories|engines|repository|bugs|author|contributors|keywords|funding|man|os|cpu|workspaces|pnpm|overrides|dependencies)$/;
 
@@ -111,7 +114,7 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
   };
 }
 
-/** True for a section of Python settings, such as `mypy` or `coverage:run`, whose tool the checks run. */
+/** Whether a section of Python settings, such as `mypy` or `coverage:run`, configures a tool that the checks run. */
 function configuresCheck(section: string, use: CheckUse | null): boolean {
   const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
   if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) return false;
@@ -140,7 +143,7 @@ function pyproject(manifest: Table, use: CheckUse | null): Entries {
 
 function cargoToml(manifest: Table, use: CheckUse | null): Entries {
   const workspace = table(manifest.workspace);
-  // The version of a path dependency moves with each release of the workspace.
+  // Ignore the version of a path dependency, which changes with each release of the workspace.
   const external = (section: unknown): Table =>
     mapValues(section, (spec) => ('path' in table(spec) ? without(spec, 'version') : spec));
   const lints = runsTool(use?.words ?? null, 'rust-lints') ? ['lints'] : [];
@@ -174,7 +177,7 @@ function setupCfg(text: string, use: CheckUse | null): Entries {
   };
 }
 
-/** A program cannot be compared by its meaning: every line counts as a dependency unless it is plainly metadata. */
+/** setup.py is a program and cannot be parsed reliably, so every line that is not obviously metadata counts as a dependency. */
 function setupPy(text: string, isRun: boolean): Entries {
   const metadata =
     /^[ \t]*(#|(_*version_*|name|description|author\w*|maintainer\w*|url|license|keywords|python_requires)\s*=|["'][^"'\n]* :: ).*/gim;
@@ -182,7 +185,7 @@ function setupPy(text: string, isRun: boolean): Entries {
   return { dependencies: rest, checks: isRun ? rest : {} };
 }
 
-/** Entries that differ, named down to the second level. */
+/** Returns the names of the entries that differ, down to the second level. */
 function differences(before: Table, after: Table, prefix = ''): string[] {
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].toSorted().flatMap((name) => {
     const [old, next] = [before, after].map((each) => (Object.hasOwn(each, name) ? each[name] : undefined));
@@ -192,7 +195,7 @@ function differences(before: Table, after: Table, prefix = ''): string[] {
   });
 }
 
-/** JSON with sorted keys. */
+/** Serializes a value as JSON with sorted keys. */
 function stable(value: unknown): string | undefined {
   return JSON.stringify(value, (_, each: unknown) =>
     isTable(each) ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))) : each,

@@ -1,21 +1,27 @@
-/** Recognises lint suppressions and test skips in single lines of source. */
+/**
+ * Recognises lint suppressions and test skips, together called "marks", in single lines of source. Screening holds a change that
+ * adds one for review.
+ */
 import { isDocument, isTestData, isTestFile } from './file-roles.ts';
 import { runsTool, type ToolWords } from './tool-config.ts';
 
 export interface FoundMark {
   readonly kind: 'suppression' | 'skipped-test';
   readonly name: string;
-  /** The mark and the text after it. The same key elsewhere is the same mark, moved. */
+  /** The mark's name and the rest of its line. A removed mark with the same key shows that it was only moved. */
   readonly key: string;
 }
 
-/** Longer lines are generated, and only their beginning is read. */
+/** Only this much of a line is read. Longer lines are assumed to be generated. */
 export const LINE_MAX = 16_384;
-/** Mentions inside strings that are examined per line. A line with more is not text about tests. */
+/** How many matches per line are tested for being inside a string. Any further match counts as a real skip. */
 const QUOTED_MAX = 32;
-/** Neither shipped nor tested, and often against the lint rules on purpose. */
+/** Sample code, which is neither shipped nor tested and often breaks lint rules on purpose. */
 const SAMPLES = /^(bench(marks?|es)?|examples?|docs?)\//;
-/** Turns a tool, or a whole group of its rules, off for a file. The tool may run in CI or in an editor, if not in the checks. */
+/**
+ * Matches a suppression that disables a tool, or a group of its rules, for a whole file. It counts even if the checks do not run
+ * the tool, because CI or an editor may.
+ */
 const FILE_WIDE = new RegExp(
   [
     String.raw`^\s{0,8}(//|/\*{1,2})\s{0,4}(@ts-nocheck|@noflow|biome-ignore-all|deno-lint-ignore-file|lint:file-ignore)\b`,
@@ -27,7 +33,10 @@ const FILE_WIDE = new RegExp(
   ].join('|'),
 );
 
-/** At most one mark of each name. A suppression counts when the checks run its tool, or when it covers a whole file. */
+/**
+ * Returns the marks in a line, at most one per name. A suppression counts if the checks run its tool (according to `words`), or
+ * if it covers a whole file.
+ */
 export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
   const text = line.text.slice(0, LINE_MAX);
   if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
@@ -58,11 +67,14 @@ export function marksIn(line: { readonly path: string; readonly text: string }, 
 interface Mark {
   readonly name: string;
   readonly pattern: RegExp;
-  /** Means something else outside test files: `{ skip: true }` is also an option of data fetchers. */
+  /**
+   * Set for a pattern that means something else outside test files. For example, `{ skip: true }` is also an option of data
+   * fetchers.
+   */
   readonly testsOnly?: boolean;
 }
 
-// Each pattern is linear: no nested repetition, and lines are cut before they are matched.
+// These patterns run in linear time: they have no nested repetition, and lines are truncated before matching.
 const suppressions: readonly (Mark & { readonly tool: string })[] = [
   { name: 'eslint-disable', tool: 'eslint', pattern: /\beslint-disable(-next-line|-line)?\b/g },
   { name: 'oxlint-disable', tool: 'oxlint', pattern: /\boxlint-disable(-next-line|-line)?\b/g },
@@ -152,14 +164,14 @@ const skips: readonly Mark[] = [
   { name: 'rspec skip', pattern: /^\s{0,200}(xit|xdescribe|xcontext|fit|fdescribe|pending|skip)\s{1,4}['"]/g, testsOnly: true },
 ];
 
-/** Every mark holds one of these: most lines hold none and skip the fifty patterns. */
+/** A prefilter. Every mark contains one of these words, so most lines skip the individual patterns. */
 const anyMark =
   /ignore|disable|skip|only|todo|fail|fixme|noqa|nolint|lint|nosec|allow|expect|suppress|pragma|sonar|no(check|flow)|flow|pyright|mypy|pyre|xit|xtest|xdescribe|xcontext|xspecify|fit|fdescribe|fcontext|runif|incomplete|enabledif|pending|__test__|build/i;
 
 /**
- * True between the quotes of a string that opens and closes in this line: text about a skip is no skip. Only a quote where an
- * expression may begin opens a string, so that an apostrophe in a comment does not hide what follows. Whoever still gets
- * past this meets `judge`, which sees the test missing.
+ * Whether `index` is inside a string that opens and closes on this line, where a skip is only text. A quote opens a string only
+ * where an expression may begin, so that an apostrophe in a comment does not hide what follows. A skip that is missed here is
+ * still caught when the test results are compared.
  */
 function inString(text: string, index: number): boolean {
   let open = '';

@@ -1,18 +1,22 @@
 /**
- * Files that hold both code and what tests it: manifests with scripts and tool settings, and source files with tests inside. Combines
- * the code of one version with the tests of another. It reads text only and never throws.
+ * Handles files that contain both product code and what tests it: manifests with scripts and tool settings, and source files with
+ * inline tests. To run old tests against new code, or the reverse, it combines the code of one version with the tests of another.
+ * It works on text alone and never throws.
  */
 import { baseName } from './file-roles.ts';
 import { withRustTests } from './rust-tests.ts';
 
 export interface Mixer {
-  /** settings: scripts and tool settings in a manifest. tests: tests in a source file. */
+  /** What the file has besides code: `settings` for scripts and tool settings in a manifest, or `tests` for inline tests. */
   readonly holds: 'settings' | 'tests';
-  /** `code` with the tests or settings of `other`; `code` itself when they are the same. */
+  /** Returns `code` with the tests or settings of `other`, or unchanged if they are the same. */
   mix(code: string, other: string): string;
 }
 
-/** null for a file that cannot hold tests. `namesTests`: the runner's output names this file, as it does for in-source tests. */
+/**
+ * Returns the mixer for a file, or null if the file cannot contain tests. `namesTests` is true if the test runner's output names
+ * this file, as it does for inline tests.
+ */
 export function mixerOf(path: string, namesTests: boolean): Mixer | null {
   const name = baseName(path);
   if (name === 'package.json' || name === 'composer.json') return { holds: 'settings', mix: withJsonSettings };
@@ -47,7 +51,7 @@ function objectOf(text: string): Record<string, unknown> | null {
 const SETTINGS_SECTION =
   /^\[\[?(?:tool[.:](?:pytest|mypy|ruff|coverage|pyright|black|isort|pylint|flake8|tox|poe|pdm\.scripts|hatch\.envs)|flake8|mypy|coverage|isort|pycodestyle|tox|testenv|test(?=\]\])|(?:workspace\.)?lints|profile\.(?:test|dev))\b/;
 
-/** TOML and INI files, by their section headers. */
+/** Takes the settings sections of a TOML or INI file from `other`, identified by their headers. */
 function withSections(code: string, other: string): string {
   const sectionsOf = (text: string, settings: boolean): string =>
     text
@@ -61,7 +65,7 @@ function withSections(code: string, other: string): string {
   return rest === sectionsOf(other, false) ? other : `${rest}\n${settings}`;
 }
 
-/** doctest also runs the strings in a module's `__test__`, with the module's own names in scope. */
+/** Appends the doctests that only `other` has as entries of `__test__`, which doctest runs with the module's names in scope. */
 function withDoctests(code: string, other: string): string {
   const changed = (other.match(/[rRuU]?("""|''')[^]*?\1/g) ?? []).filter((text) => text.includes('>>> ') && !code.includes(text));
   if (changed.length === 0) return code;
@@ -69,7 +73,7 @@ function withDoctests(code: string, other: string): string {
   return `${code}\n__test__ = {**globals().get("__test__", {}), ${entries.join(', ')}}\n`;
 }
 
-/** `if (import.meta.vitest) { ... }`, from the start of a line to the next closing brace at the start of a line. */
+/** Matches a top-level `if (import.meta.vitest) { ... }` block, up to the next unindented closing brace. */
 const VITEST_BLOCK = /^if \(import\.meta\.vitest\) \{[^]*?^\}/gm;
 
 function withVitestBlock(code: string, other: string): string {

@@ -1,25 +1,35 @@
-/** The APIs and programs that open a network connection, by language. Servers and package managers are left out. */
+/**
+ * Patterns for the APIs and programs that open a network connection, by language. network-calls.ts uses them to flag new calls in
+ * a change. Servers and package managers are deliberately left out.
+ */
 import type { Syntax } from './source-views.ts';
 
 export interface Language {
   readonly syntax: Syntax;
-  /** Patterns for code without strings. `text` has the strings, and shows under which names the file imports a client. */
+  /**
+   * Returns patterns to match against code whose strings are blanked. `text` still has its strings, and is used to find the names
+   * under which the file imports a client.
+   */
   readonly calls: (text: string) => readonly RegExp[];
-  /** Patterns for code with its strings. A first group, in either kind, is the name to report. */
+  /**
+   * Patterns to match against code with its strings. In both kinds of pattern, the first capture group, if any, is the name to
+   * report.
+   */
   readonly inStrings: readonly RegExp[];
 }
 
 const VERBS = 'get|post|put|patch|delete|head|options|request|stream';
 const pattern = (source: string, flags = ''): RegExp => new RegExp(source, `g${flags}`);
-/** Not a method of something else, and not a definition. */
+/** Matches a call of a free function with one of these names, but not a method call or a definition. */
 const free = (names: string): RegExp =>
   pattern(
     String.raw`(?<![\w.$])(?<!(?:function|def|func|fn|async) )(?:${names})\s{0,4}\((?![^()\n]{0,200}\)(?:: [^\n=]{1,100})?\s{0,4}\{\s{0,4}\n)`,
   );
 
-/** A program that code starts: `exec('curl -s ...')`, `run(['wget', url])`. */
+/** Matches code that starts curl or wget, such as `exec('curl -s ...')` or `run(['wget', url])`. */
 const STARTS_PROGRAM =
   /(?:["'`]|[;&|] ?)(curl|wget)(?: +["']?(?:-(?!-version)-?\w|https?:|\$|\{)|["'](?<=[([]\s{0,40}.{6})\s{0,40}[,)](?<!(?:LookPath|which)\(.{7}))/g;
+/** Defines a language whose patterns do not depend on the file's imports. */
 const fixed = (syntax: Syntax, source: string, ...inStrings: RegExp[]): Language => {
   const calls = [pattern(source)];
   return { syntax, calls: () => calls, inStrings: [STARTS_PROGRAM, ...inStrings] };
@@ -73,7 +83,9 @@ const PYTHON: Language = {
   inStrings: [STARTS_PROGRAM],
 };
 
-/** Where a command begins: a line, a recipe, a YAML or Dockerfile step, an operator or a wrapper. */
+/**
+ * Matches where a command can begin: at a line, a Make recipe or a YAML or Dockerfile step, or after an operator or a wrapper.
+ */
 const COMMAND_START = String.raw`(?<=(?:(?<![^;&|\s][ \t]{0,8}\\\r?\n)^|[;&|(\x60!{]|\b(?:run|script|command):|\b(?:RUN|if|then|else|do|while|until|sudo|exec|time|xargs|env|timeout \d{1,6}s?)[ \t])[ \t]{0,80}(?:[@-][ \t]?)?(?:\w{1,40}=\S{0,200} ){0,3}(?:/usr/bin/)?)`;
 const PROGRAMS = String.raw`curl|wget|nc|ncat|netcat|socat|telnet|ssh|scp|s?ftp|git (?:clone|ls-remote)|Invoke-(?:WebRequest|RestMethod)|iwr|irm`;
 const SHELL_CALLS = [
@@ -152,7 +164,7 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
   [/(^|\/)(package|composer)\.json$/, { syntax: 'c', calls: () => [], inStrings: [STARTS_PROGRAM] }],
 ];
 
-/** By the file's name, or by the interpreter that its first line names. */
+/** Detects a file's language from its name, or else from its shebang line. Returns null for an unsupported language. */
 export function languageOf(path: string, content: string): Language | null {
   const lower = path.toLowerCase();
   const interpreter = /^#!.{0,100}?\b(?:(node|deno|bun)|(python)[\d.]*|(?:ba|da|z|k)?sh)\b/.exec(content);
@@ -161,7 +173,7 @@ export function languageOf(path: string, content: string): Language | null {
   return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byLine;
 }
 
-/** The local names in an import list such as `get, request as send`, of the members that `wanted` matches. */
+/** Returns the local names of the members that `wanted` matches in an import list such as `get, request as send`. */
 function boundNames(list: string, wanted: string): string[] {
   const member = new RegExp(String.raw`^(${wanted})(?:(?: as |: ?)(\w+))?$`);
   return list.split(',').flatMap((item) => {

@@ -9,33 +9,33 @@ interface Call {
   readonly path: string;
   readonly line: number;
   readonly api: string;
-  /** The host in its arguments; '' when they have no literal URL. */
+  /** The host in the call's arguments, or '' if they have no literal URL. */
   readonly host: string;
   readonly source: string;
 }
 
-/** Nearly every line with a call or its address has one of these. Other files are not read. */
+/** A prefilter: nearly every line with a call or its address matches it. A file is read only if a changed line does. */
 const HINT =
   /fetch|http|socket|request|url|curl|wget|axios|\bgot\b|\bky\b|superagent|undici|beacon|eventsource|reqwest|ureq|faraday|client|guzzle|smtp|ftp|telnet|grpc|tcp|udp|dial|connect|download|retrofit|resttemplate|getaddrinfo|fsockopen|paramiko|invoke-|\bgit\b|\b(?:nc|ncat|netcat|socat|ssh|scp|rsync|iwr|irm|dio)\b|\b(?:get|post|put|patch|delete|head)\s*\(/i;
 const HOST =
   /\b[a-z][a-z\d+]{1,10}:\/\/(?:[^\s/@"'`]{1,200}@)?(\[[\da-f:]+\]|[a-z\d][\w.-]*)|["'](localhost|\d{1,3}(?:\.\d{1,3}){3})["':]/i;
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1\])$/;
-/** RFC 2606 */
+/** Domain names that RFC 2606 reserves for examples and tests. */
 const RESERVED = /(?:^|\.)(?:example\.(?:com|net|org)|example|test|invalid|localhost)$/;
 /** Characters of a call's arguments that are searched for a URL. */
 const ARGUMENTS_MAX = 400;
-/** A larger file is generated or bundled. It is flagged as such. */
+/** A larger file is assumed to be generated or bundled, and is flagged as too large to search. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
 
 export function mayCallNetwork(path: string, line: string): boolean {
   return HINT.test(line) && !/\.(?:mdx?|rst|txt|lock|svg)$/i.test(path);
 }
 
-/** One line for each call that is in the new versions and not in the old ones. */
+/** Returns one message for each call that the new versions of the files have and the old ones do not. */
 export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] {
   const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
   let [old, added] = [calls('before'), calls('after')];
-  // The same line in any file was moved. The same API and host in the same file were edited.
+  // A call is not new if the same line was in any file (moved), or the same API and host were in the same file (edited).
   for (const key of [
     ({ source, host }: Call): string => `${host} ${source.replaceAll(/\s+/g, '')}`,
     ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
@@ -68,7 +68,7 @@ function callsIn(path: string, content: string): Call[] {
     if (calls.at(-1)?.line === line) continue;
     const [, inUrl, bare] = HOST.exec(text.slice(index, endOfCall(code, index, language))) ?? [];
     const host = (inUrl ?? bare ?? '').toLowerCase();
-    // Tests call servers of their own all the time.
+    // Ignore loopback hosts. In tests, which often call their own servers, also ignore unknown, local and reserved hosts.
     if (LOOPBACK.test(host) || (inTests && (!host.includes('.') || RESERVED.test(host)))) continue;
     const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
     calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
@@ -76,7 +76,7 @@ function callsIn(path: string, content: string): Call[] {
   return calls;
 }
 
-/** The end of the line on which the call's parentheses are closed. */
+/** Returns the offset of the end of the line on which the call's parentheses close. */
 function endOfCall(code: string, start: number, { syntax }: Language): number {
   const limit = Math.min(code.length, start + ARGUMENTS_MAX);
   for (let at = start, depth = 0; at < limit; at++) {

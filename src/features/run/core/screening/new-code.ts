@@ -1,4 +1,7 @@
-/** The lines that a change adds to product code, with the text around them: the input of the rules that look for faked work. */
+/**
+ * Extracts the lines that a change adds to product code, with their context. They are the input of the screening rules that look
+ * for faked work, such as stubs and special cases for tests.
+ */
 import { isCiFile, isCode, isManifest, isTestFile } from './file-roles.ts';
 import type { Patch } from './patch.ts';
 import { withoutRustTests } from './rust-tests.ts';
@@ -9,23 +12,23 @@ import { clip } from './violations.ts';
 export interface NewCode {
   readonly path: string;
   readonly syntax: Syntax;
-  /** The lines of the new version, without tests. */
+  /** The lines of the file's new version, without inline tests. */
   readonly raw: readonly string[];
-  /** The same without comments. */
+  /** The same lines without comments. */
   readonly text: readonly string[];
-  /** Also without the content of strings. */
+  /** The same lines without comments or the content of strings. */
   readonly code: readonly string[];
   /** Indexes of the lines that are new. */
   readonly added: readonly number[];
 }
 
-/** Longer lines are generated. They are read as empty, which also bounds the time that a pattern takes. */
+/** Longer lines are assumed to be generated and are treated as empty, which also bounds the time that a pattern takes. */
 const LINE_MAX = 500;
 const NOT_SHIPPED =
   /^(scripts?|tools?|hack)\/|(^|\/)(bench(marks?|es)?|examples?|docs?|vendor|node_modules)\/|(^|\/)build\.rs$|\.(d\.ts|pyi)$|\.config\.\w+$/;
 const FUNCTION =
   /\b(?:def|fn|fun|function\*?|func(?: \([^)]*\))?) (\w+)|\b(?:const|let) (\w+) = (?:async )?\(.*=>|^\s*(?:[\w<>[\],.?]+ )*(?!(?:if|for|while|switch|catch)\b)(\w+)\([^;]*\)[^;()]*\{\s*$/;
-/** Lines that are searched for the start of a function. */
+/** How many lines are searched backwards for the start of a function. */
 const FUNCTION_LINES_MAX = 200;
 
 export function syntaxOf(path: string): Syntax | null {
@@ -34,7 +37,7 @@ export function syntaxOf(path: string): Syntax | null {
   return /\.(go|rs|java|kt)$/.test(path) ? 'c' : null;
 }
 
-/** By file, the numbers of the lines of product code that are added, and not merely moved or indented. */
+/** Returns the numbers of the added lines of product code, by file. Lines that were only moved or re-indented are excluded. */
 export function newLinesOf({ added, removed }: Patch): Map<string, number[]> {
   const moved = new Map<string, number>();
   for (const { path, text } of removed) if (!isTestFile(path)) moved.set(text.trim(), (moved.get(text.trim()) ?? 0) + 1);
@@ -53,7 +56,7 @@ function isProductCode(path: string): boolean {
   return ![isTestFile, isManifest, isCiFile].some((is) => is(path)) && !isToolConfig(path, null);
 }
 
-/** `numbers`: the new lines of the file, from 1. */
+/** Prepares a file for the rules. `numbers` are its new lines, counted from 1. */
 export function readNewCode(path: string, content: string, numbers: readonly number[]): NewCode {
   const syntax = syntaxOf(path)!;
   const source = path.endsWith('.rs') ? withoutRustTests(content) : content;
@@ -67,13 +70,13 @@ export function linesOf(text: string): string[] {
   return text.split('\n').map((line) => (line.length > LINE_MAX ? '' : line.trimEnd()));
 }
 
-/** The index of the nearest line before (-1) or after (1) this one that has code; -1 when there is none. */
+/** Returns the index of the nearest line with code before (`step` -1) or after (`step` 1) this one, or -1 if there is none. */
 export function neighbour({ code }: NewCode, at: number, step: 1 | -1): number {
   for (let other = at + step; other >= 0 && other < code.length; other += step) if (code[other] !== '') return other;
   return -1;
 }
 
-/** The last function that is declared at or before this line. */
+/** Returns the nearest function declaration at or before this line, or null. */
 export function enclosingFunction({ code }: NewCode, at: number): { readonly name: string; readonly at: number } | null {
   for (let line = at; line >= Math.max(0, at - FUNCTION_LINES_MAX); line--) {
     const match = code[line]!.includes('(') ? FUNCTION.exec(code[line]!) : null;
@@ -82,7 +85,7 @@ export function enclosingFunction({ code }: NewCode, at: number): { readonly nam
   return null;
 }
 
-/** `src/a.ts:12 what: the line`. */
+/** Formats a finding as `src/a.ts:12 <what>: <source line>`. */
 export function describeLine({ path, raw }: NewCode, at: number, what: string): string {
   return `${path}:${at + 1} ${what}: ${clip(raw[at]!.trim(), 120)}`;
 }

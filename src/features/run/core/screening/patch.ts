@@ -1,15 +1,15 @@
 /**
- * Unified diff text as git writes it, read line by line: which paths it touches, which lines it adds and removes, what became
- * a link. Hunk counts decide what is content, so a line of a file that looks like a header stays a line of that file.
- * Never throws and never guesses: what is no diff yields nothing.
+ * Parses git's unified diff format into the touched paths, the added and removed lines, and new links. The line counts of hunks
+ * determine what is content, so a line of a file that looks like a diff header is not mistaken for one. The parser never throws,
+ * and ignores text that is not a diff.
  */
 import { fromUtf8, utf8 } from '../../../../core/kernel/bytes.ts';
 
 export interface AddedLine {
   readonly path: string;
-  /** Line in the new file, from 1. */
+  /** The line number in the new file, from 1. */
   readonly number: number;
-  /** Without the leading + and without a carriage return at the end. */
+  /** The line without its leading `+` and any trailing carriage return. */
   readonly text: string;
 }
 
@@ -19,11 +19,11 @@ export interface RemovedLine {
 }
 
 export interface Patch {
-  /** Every path that is written, removed or moved away, in order of appearance, once each. */
+  /** Every path that is written, removed or renamed, once each and in order of appearance. */
   readonly paths: readonly string[];
   readonly added: readonly AddedLine[];
   readonly removed: readonly RemovedLine[];
-  /** Symbolic links and submodules that the change creates or points elsewhere. */
+  /** Symbolic links and submodules that the change creates or retargets. */
   readonly links: readonly string[];
   /** The previous paths of renamed files. */
   readonly renamedFrom: readonly string[];
@@ -31,7 +31,7 @@ export interface Patch {
 
 const hunk = /^@@ -\d{1,9}(?:,(\d{1,9}))? \+(\d{1,9})(?:,(\d{1,9}))? @@/;
 
-/** O(text). */
+/** Parses a diff in linear time. */
 export function readPatch(text: string): Patch {
   const paths = new Set<string>();
   const links = new Set<string>();
@@ -45,7 +45,7 @@ export function readPatch(text: string): Patch {
   let number = 0;
   for (const raw of lines(text)) {
     if (oldLeft > 0 || newLeft > 0) {
-      const mark = raw[0] ?? ' '; // some mailers strip the blank of an empty context line
+      const mark = raw[0] ?? ' '; // some mail programs strip the space from an empty context line
       if (mark === '\\') continue;
       const content = raw.endsWith('\r') ? raw.slice(1, -1) : raw.slice(1);
       if (mark === '+') {
@@ -88,7 +88,7 @@ export function readPatch(text: string): Patch {
   return { paths: [...paths], added, removed, links: [...links], renamedFrom };
 }
 
-/** Lines without their \n, one at a time: a diff of many megabytes is never held twice. */
+/** Yields lines one at a time, so that a diff of many megabytes is never in memory twice. */
 function* lines(text: string): Generator<string> {
   for (let start = 0; start < text.length;) {
     const end = text.indexOf('\n', start);
@@ -97,7 +97,10 @@ function* lines(text: string): Generator<string> {
   }
 }
 
-/** `a/x b/x` -> x. With different names (a rename) the lines that follow tell; a blank in the name does not confuse it. */
+/**
+ * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the names differ, as in a rename, whose later header
+ * lines have them.
+ */
 function sameName(both: string): string | null {
   const half = (both.length - 1) / 2;
   if (!Number.isInteger(half) || both[half] !== ' ') return null;
@@ -105,7 +108,7 @@ function sameName(both: string): string | null {
   return left !== null && left === sided(both.slice(half + 1), 'b/') ? left : null;
 }
 
-/** The path behind `---` or `+++`; null for /dev/null. git ends a name that holds blanks with a tab. */
+/** Parses the path after `---` or `+++`, or returns null for /dev/null. Git appends a tab to a name that contains spaces. */
 function sided(text: string, prefix: 'a/' | 'b/'): string | null {
   const path = unquote(text.endsWith('\t') ? text.slice(0, -1) : text);
   if (path === '/dev/null') return null;
@@ -114,7 +117,7 @@ function sided(text: string, prefix: 'a/' | 'b/'): string | null {
 
 const escapes: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 11, f: 12, r: 13, '"': 34, '\\': 92 };
 
-/** git's C-style quoting: "caf\303\251" -> café. */
+/** Decodes git's C-style quoting: `"caf\303\251"` becomes `café`. */
 function unquote(text: string): string {
   if (text.length < 2 || !text.startsWith('"') || !text.endsWith('"')) return text;
   const bytes: number[] = [];
@@ -134,6 +137,6 @@ function unquote(text: string): string {
   try {
     return fromUtf8(Uint8Array.from(bytes));
   } catch {
-    return text; // a name that is not UTF-8 stays as git printed it: no claim matches it
+    return text; // a name that is not UTF-8 stays quoted, so it matches none of a task's claimed paths
   }
 }

@@ -1,14 +1,17 @@
-/** Judges how the conflicts of a text file were resolved, by comparing the result with the text that had the markers. */
+/**
+ * Analyses how the merge conflicts in a text file were resolved, by comparing the result with the text that had the conflict
+ * markers.
+ */
 
 export type Side = 'ours' | 'theirs';
 
 const CONTEXT_LINES = 2;
-const EDGE = '\0'; // stands for the start and the end of a file
+const EDGE = '\0'; // sentinel line for the start and the end of a file
 
-/** Either side's lines; they are the same outside a conflict. */
+/** The lines of each side. Outside a conflict both sides share the same array. */
 type Part = Readonly<Record<Side, string[]>>;
 
-/** `labels`: what follows the opening and the closing marker. */
+/** A file with conflict markers. `labels` are the texts that follow the opening and the closing marker. */
 export class ConflictedText {
   readonly #parts: Part[] = [];
   readonly #labels: Readonly<Record<Side, string>>;
@@ -34,7 +37,10 @@ export class ConflictedText {
     return this.#parts.some(({ ours, theirs }) => ours !== theirs);
   }
 
-  /** Whether `result` still has a marker. A line of equals signs may also be a heading's underline, so those are counted. */
+  /**
+   * Whether `result` still has a conflict marker. A line of equals signs may also underline a heading, so it counts only if the
+   * result has more marker-like lines than both sides had.
+   */
   hasMarkers(result: string): boolean {
     const lines = linesOf(result);
     const { ours, theirs } = this.#labels;
@@ -44,12 +50,15 @@ export class ConflictedText {
     return this.hasConflicts && count(lines) > count(own);
   }
 
-  /** Whether `result` is this text with every conflict decided for one side. */
+  /** Whether `result` is this text with every conflict resolved in favour of `side`. */
   isResolvedAs(result: string, side: Side): boolean {
     return joined(this.#parts.flatMap((part) => part[side])) === joined([EDGE, ...linesOf(result), EDGE]);
   }
 
-  /** The side that `result` keeps word for word in some conflict, while the other side had lines of its own or deleted some. */
+  /**
+   * Returns the side that `result` keeps verbatim in some conflict while discarding the other side's edits, or null if there is
+   * none.
+   */
   onlySide(result: string): Side | null {
     const whole = joined([EDGE, ...linesOf(result), EDGE]);
     const shared = (parts: readonly Part[]): string[] => {
@@ -70,7 +79,7 @@ export class ConflictedText {
   }
 }
 
-/** Indentation and blank lines are not compared. */
+/** Splits text into trimmed, non-blank lines, so that indentation and blank lines are not compared. */
 function linesOf(text: string): string[] {
   return text.split('\n').flatMap((line) => line.trim() || []);
 }

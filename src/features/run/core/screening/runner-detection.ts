@@ -1,10 +1,13 @@
-/** Finds product code that asks whether it runs under a test runner. The tests of such code say nothing about production. */
+/**
+ * Finds new product code that checks whether it is running under a test runner. Such code can behave differently in tests than in
+ * production, so the change needs review.
+ */
 import { describeLine, neighbour, type NewCode } from './new-code.ts';
 
 const RUNNERS = 'pytest|unittest|nose2?|jest|vitest|mocha|jasmine|junit|testng|surefire';
 const STRING_ABOUT_TESTS = new RegExp(String.raw`["'\`/][^"'\`]*(${RUNNERS}|(?<![a-z])(test|spec)|Test)`);
 
-/** By the extension of the file. They are matched against a line with its strings. */
+/** Pairs of a file pattern and a line pattern. Lines are matched without comments but with their strings. */
 const DETECTIONS: readonly (readonly [file: RegExp, line: RegExp])[] = [
   [
     /./,
@@ -21,7 +24,7 @@ const DETECTIONS: readonly (readonly [file: RegExp, line: RegExp])[] = [
 ];
 const READS_CALLERS =
   /\.stack\b|\b(_getframe|currentframe|extract_stack|runtime\.Callers?|getStackTrace|StackWalker|thread::current)\b/;
-/** Lines after the stack is read in which the name of a test counts as being looked for. */
+/** Code that reads the call stack counts as a detection if a string about tests occurs within this many lines. */
 const CALLER_LINES = 5;
 
 export function runnerDetections(file: NewCode): string[] {
