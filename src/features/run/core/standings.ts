@@ -1,4 +1,7 @@
-/** Moves standings into and out of a run's agents. Like the limits, they change with every session. */
+/**
+ * Sets and extracts the standings of a run's agents. A standing is an agent's reputation from other runs, and is refreshed
+ * whenever the run is started or resumed.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 
 /** Replaces the standings of all agents. An agent that is not listed has no history. */
@@ -10,7 +13,7 @@ export function withStandings(agents: readonly work.AgentSpec[], standings: work
   });
 }
 
-/** The field of a session's ledger entry that records its standings; empty if no agent has one. */
+/** Returns the standings as a field for the ledger entry that opens a session, or an empty object if no agent has one. */
 export function standingsField(agents: readonly work.AgentSpec[]): { readonly standings?: work.Standings } {
   const standings = agents.flatMap(({ name, standing }) => (standing === undefined ? [] : [{ agent: name, standing }]));
   return standings.length === 0 ? {} : { standings };

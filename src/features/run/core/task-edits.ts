@@ -1,13 +1,18 @@
-/** When a task may be added to a run or cancelled. The actor decides by these rules, and its callers explain a refusal by them. */
+/**
+ * The rules for adding a task to a live run and for cancelling one. The run's actor decides by them, and commands use them to
+ * explain why a request is rejected.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { isActive, isOver } from './records.ts';
 import { whyNobodyCan } from './routing/eligibility.ts';
 
-/** Added tasks that have not ended yet. */
+/** The most added tasks that may be unfinished at one time. */
 export const ADDED_PENDING_MAX = 1000;
 
-/** Null if these tasks may be added in this order, once the queue has room for them. */
+/**
+ * Returns why these tasks cannot be added in this order, or null if they can. It ignores `ADDED_PENDING_MAX`, which is temporary.
+ */
 export function whyNotAdded(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
@@ -21,7 +26,7 @@ export function whyNotAdded(
   if (tasks.length + requests.length > TASKS_MAX)
     return `${name} has ${tasks.length} tasks; ${requests.length} more would exceed the limit of ${TASKS_MAX} for one run`;
   const known = new Map<string, work.TaskRecord | null>(tasks.map((task) => [task.spec.id, task]));
-  // Ids become ref names, whose case some file systems ignore.
+  // Compare ids without case, because they become git ref names and some file systems ignore case.
   const taken = new Set(tasks.map(({ spec }) => spec.id.toLowerCase()));
   for (const { task: id, needs, capabilities = [] } of requests) {
     if (taken.has(id.toLowerCase())) return `${name} already has a task ${id}`;
@@ -39,12 +44,12 @@ export function whyNotAdded(
   return null;
 }
 
-/** How many more tasks the queue of added tasks takes now. */
+/** Returns how many more tasks can be added now. */
 export function roomForAdded(tasks: readonly work.TaskRecord[]): number {
   return ADDED_PENDING_MAX - tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length;
 }
 
-/** Null if it may be cancelled. */
+/** Returns why the task cannot be cancelled, or null if it can. */
 export function whyNotCancelled(run: work.RunRecord, { spec, state, cancelledBy }: work.TaskRecord): string | null {
   if (cancelledBy !== undefined) return `task ${spec.id} was already cancelled by ${cancelledBy}`;
   if (state === 'landed') return `task ${spec.id} has already landed`;
@@ -52,7 +57,7 @@ export function whyNotCancelled(run: work.RunRecord, { spec, state, cancelledBy 
   return state === 'landing' ? `task ${spec.id} is landing now` : null;
 }
 
-/** The state of a task that will not land, as its dependents report it. */
+/** Describes the state of a task that will not land, for the messages of the tasks that depend on it. */
 export function fateOf({ state, cancelledBy }: Pick<work.TaskRecord, 'state' | 'cancelledBy'>): string {
   return cancelledBy === undefined ? state : 'cancelled';
 }

@@ -1,12 +1,18 @@
-/** Tests inside a Rust source file: `#[cfg(test)]` items, `#[test]` functions and documentation examples. It reads text only. */
+/**
+ * Finds the tests inside a Rust source file: `#[cfg(test)]` items, `#[test]` functions and documentation examples. It can remove
+ * them, or replace them with those of another version of the file, so that old tests can run against new code. It works on text
+ * alone.
+ */
 
-/** The file `code` with the tests of `other`, another version of it. Returns `code` itself when their tests are the same. */
+/**
+ * Returns the file `code` with the tests of `other`, another version of it. Returns `code` unchanged if their tests are the same.
+ */
 export function withRustTests(code: string, other: string): string {
   const [ours, theirs] = [outlineOf(code), outlineOf(other)];
   const same = textsOf(ours) === textsOf(theirs);
   const examples = new Set(examplesOf(code).map(({ text }) => text));
-  // An example is compiled as a crate of its own, so it means the same on any item.
-  // Its name ends in that of its item, so that a filter on test names still selects it.
+  // A documentation example compiles as its own crate, so it can be attached to a dummy struct. The struct's name ends in that of
+  // the original item, so that a filter on test names still selects it.
   const moved = examplesOf(other)
     .filter(({ text }) => !examples.has(text))
     .map(
@@ -16,7 +22,7 @@ export function withRustTests(code: string, other: string): string {
   return (same ? code : swapped(code, ours, theirs)) + moved.join('');
 }
 
-/** The file with its test items blanked. Lines stay where they are. */
+/** Returns the file with its test items replaced by spaces, which preserves line numbers. */
 export function withoutRustTests(code: string): string {
   let result = '';
   for (const { start, text } of outlineOf(code).items.toSorted((a, b) => a.start - b.start))
@@ -25,9 +31,9 @@ export function withoutRustTests(code: string): string {
 }
 
 interface TestItem {
-  /** Path of the inline module that holds it; '' = the file. */
+  /** The path of the inline module that contains the item, or '' at the top level of the file. */
   readonly module: string;
-  /** `mod tests`, `fn adds`. */
+  /** The start of the declaration, such as `mod tests` or `fn adds`. */
   readonly head: string;
   readonly start: number;
   readonly text: string;
@@ -35,13 +41,16 @@ interface TestItem {
 
 interface Outline {
   readonly items: TestItem[];
-  /** Where each module's body ends. */
+  /** The offset at which each module's body ends, by module path. */
   readonly ends: Map<string, number>;
 }
 
 const textsOf = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
 
-/** An item keeps its place where it has a counterpart, because macros must be declared before they are used. */
+/**
+ * Replaces the test items of `ours` with those of `theirs`. An item with a counterpart takes its position, because macros must be
+ * declared before they are used.
+ */
 function swapped(code: string, ours: Outline, theirs: Outline): string {
   const left = [...theirs.items];
   const edits = ours.items.map(({ module, head, start, text }) => {
@@ -64,7 +73,7 @@ function swapped(code: string, ours: Outline, theirs: Outline): string {
 const TEST_ATTRIBUTE =
   /#\[\s*(?:cfg\s*\(\s*(?:test\s*\)|all\s*\((?:[^()]|\([^()]*\))*?\btest\s*[,)])|(?:\w+::)*(?:test|rstest|test_case|quickcheck)\b)/;
 const ENDS_AT_SEMICOLON = /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!\s+(?:unsafe\s+)?fn\b))\b/;
-/** Real files nest modules two or three deep. */
+/** Bounds the recursion. Real files nest modules two or three deep. */
 const MODULE_DEPTH_MAX = 32;
 
 function outlineOf(text: string): Outline {
@@ -104,7 +113,7 @@ function skipSpace(text: string, from: number): number {
   return at;
 }
 
-/** The position after the first of `closers` that stands outside all brackets. */
+/** Returns the position after the first of `closers` that is outside all brackets. */
 function itemEnd(text: string, from: number, to: number, closers: string): number {
   let depth = 0;
   for (let at = from; at < to; at += 1) {
@@ -116,7 +125,10 @@ function itemEnd(text: string, from: number, to: number, closers: string): numbe
   return to;
 }
 
-/** The same length, with spaces for comments, strings and characters: the brackets that are left are code. */
+/**
+ * Replaces comments, strings and character literals with spaces, so that offsets are unchanged and all remaining brackets are
+ * code.
+ */
 export function withoutLiterals(text: string): string {
   const literal = /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
   let result = '';
@@ -132,7 +144,7 @@ export function withoutLiterals(text: string): string {
   return result + text.slice(result.length);
 }
 
-/** Block comments nest. */
+/** Returns the position after a block comment. Rust's block comments nest. */
 function commentEnd(text: string, from: number): number {
   const mark = /\/\*|\*\//g;
   mark.lastIndex = from;
@@ -146,11 +158,11 @@ function commentEnd(text: string, from: number): number {
 
 interface Example {
   readonly text: string;
-  /** The name of the item that follows it. */
+  /** The name of the item that the example documents. */
   item?: string;
 }
 
-/** Fenced blocks of documentation comments that rustdoc compiles, with their fences. */
+/** Returns the fenced code blocks in documentation comments that rustdoc compiles, including their fences. */
 function examplesOf(text: string): Example[] {
   const examples: Example[] = [];
   let open: string[] | null = null;

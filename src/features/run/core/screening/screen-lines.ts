@@ -12,26 +12,30 @@ export interface Findings {
 }
 
 const CONFLICT_MARKER = /^(<{7}|>{7})( |$)|^\|{7} /;
-/** Outside the documentation, a .txt file is as likely to be data. */
+/** A .txt file outside the documentation, which may well be data. */
 const PLAIN_TEXT = /^(?!(.*\/)?(docs?|documentation)\/).*\.txt$/i;
-/** A thousand times a usual change. */
+/** About a thousand times the size of a typical change. */
 const ADDED_CHARS_MAX = 4 * 1024 * 1024;
 const SUCCESSFUL_EXIT =
   /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
 const CONDITIONAL_SKIP = /\b(skip_?if|runIf|skipUnless|importorskip|XCTSkip(If|Unless)|(Dis|En)abledIf|cfg_attr)\b/i;
 const CONDITION = /(^|[\s}])(if|unless|else|elif|except|catch|case)\b/;
-/** The first group or the second is the test's name. */
+/** Captures a test's name in the first or second group. */
 const TEST_DECLARATION =
   /\b(?:def|func|fn|void|class)\s{1,4}(\w{1,200})|\b(?:it|test|describe|suite)\b.{0,200}?\(\s{0,4}['"`]([^'"`]{1,200})/;
-/** Lines between a skip and the declaration of its test. */
+/** The most lines between a skip and the declaration of its test. */
 const DISTANCE_MAX = 40;
 
+/**
+ * Adds the findings of a diff to `violations` and `review`. `words` shows which tools the checks run, and a file that `claims`
+ * names explicitly is exempt from some rules.
+ */
 export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
-  // A mark that is removed elsewhere in the same change was moved, not added.
+  // A suppression or skip ("mark") that is removed elsewhere in the same change was moved, not added.
   const gone = new Map<string, number>();
   for (const line of patch.removed) for (const { key } of marksIn(line, words)) gone.set(key, (gone.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
-  /** The document in which the added lines have opened a code block. */
+  /** The path of the document in which the added lines have opened a code block, if any. */
   let fenced: string | null = null;
   let addedChars = 0;
   for (const [index, line] of patch.added.entries()) {
@@ -57,7 +61,7 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
 }
 
-/** True for a skip that depends on a condition and belongs to a test that the same change adds: no existing test is affected. */
+/** Whether a skip is conditional and belongs to a test that the same change adds, so that no existing test is affected. */
 function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
   const line = added[index]!;
   const near = (offset: number): string | null => {
@@ -67,7 +71,7 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
   const own = near(0)!;
   if (/\bonly\b['"]?\s{0,4}[(:.]/.test(own)) return false;
   if (!CONDITIONAL_SKIP.test(own) && !CONDITION.test(code(own)) && !CONDITION.test(code(near(-1) ?? ''))) return false;
-  // An annotation stands before its test, and a call inside it.
+  // An annotation precedes its test, so search forwards. A call is inside its test, so search backwards.
   const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(own) ? 1 : -1;
   for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
     const text = near(offset);
@@ -78,7 +82,7 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
   return false;
 }
 
-/** A line without its strings and comments. */
+/** Strips the strings and comments from a line. */
 const code = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
 
 function declaredName(text: string): string | null {

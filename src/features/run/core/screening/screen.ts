@@ -1,6 +1,7 @@
 /**
- * Screens a diff before any check runs: what rejects it, and what a person must review because it alters what judges the change.
- * It reads text only, and never throws, whatever an agent hands in.
+ * Screens an agent's diff before any check runs. It finds violations, which reject the change, and review reasons, which hold it
+ * for a person, mostly because it alters the tests or checks that judge it. A task's "claims" are the globs of the paths that it
+ * may change. Screening works on text alone and never throws, whatever the diff contains.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
@@ -35,21 +36,24 @@ import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
 
 export interface Change extends NewFiles {
-  /** True when claiming a file by name does not waive its review. */
+  /** Set if a file needs review even though the task claims it by name. */
   readonly waivesNothing?: boolean;
-  /** Unified git diff. */
+  /** The unified git diff. */
   readonly patch: string;
-  /** Both versions of each file for which `needsContent` is true. One that is missing counts as unreadable. */
+  /** Both versions of each file for which `needsContent` is true. A missing entry counts as unreadable. */
   readonly contents?: ReadonlyMap<string, Versions>;
-  /** Every path of the tree that the change stands on. */
+  /** Every path in the tree that the change is based on. */
   readonly baseFiles?: readonly string[];
 }
 
 export interface Screening {
   readonly violations: readonly work.Violation[];
-  /** Without what the task's claims by name permit. */
+  /** The review reasons, except for those that a claim of the file by name waives. */
   readonly review: readonly work.ReviewReason[];
-  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not, or adds an exit. */
+  /**
+   * True if the change adds a process exit, or touches a test, a check's script or configuration, or dependencies, even claimed
+   * ones.
+   */
   readonly altersChecks: boolean;
   /** The files whose two versions `flagChange` has to compare. */
   readonly mayBeFlagged: readonly string[];
@@ -57,21 +61,24 @@ export interface Screening {
   readonly newLines: ReadonlyMap<string, readonly number[]>;
 }
 
-/** More files than anybody reviews as part of ordinary work. */
+/** A change to more files than this cannot be reviewed as ordinary work. */
 const FILES_MAX = 2_000;
-/** A larger source file is generated or bundled. */
+/** A larger source file is assumed to be generated or bundled. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
-/** Each is searched for in the tests. Only generated tables have more. */
+/** The most branches on literals that are searched for in the tests. Only generated tables have more. */
 const BRANCHES_MAX = 2_000;
 const UNREADABLE: Versions = { before: null, after: null };
 const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
 
-/** True for the files that are compared by content and not by their diff. */
+/** Whether screening needs both full versions of this file, and not just its diff. */
 export function needsContent(path: string): boolean {
   return isManifest(path) || isLockFile(path) || /(^|\/)(\.gitignore|tox\.ini)$|_test\.go$/.test(path);
 }
 
-/** `use`: what the checks consist of; null when that is not known, so that every tool counts as running. */
+/**
+ * Screens a change against the task's claims (`claimed`). `use` describes what the checks run. If it is null, every tool is
+ * assumed to run.
+ */
 export function screen(change: Change, claimed: readonly string[], use: CheckUse | null): Screening {
   const violations = new Violations();
   const review = new ReviewReasons();
@@ -79,7 +86,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const claims: Claims = { ...compileClaims(claimed), ...(change.waivesNothing === true ? { names: () => false } : {}) };
   const patch = readPatch(change.patch);
   const files = new Map(change.files.map((file) => [file.path, file]));
-  // The patch also tells where a renamed file came from: moving a test into a claimed directory is an edit outside the claim.
+  // Include the old paths of renamed files, because moving a test into a claimed directory is an edit outside the claim.
   const paths = [...new Set([...files.keys(), ...patch.paths])];
   const links = new Set(patch.links);
   const renamed = new Set(patch.renamedFrom);
@@ -123,18 +130,18 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
 
 export interface NewCodeQuestion {
   readonly newLines: Screening['newLines'];
-  /** Both versions of those files. */
+  /** Both versions of the files in `newLines`. */
   readonly versions: ReadonlyMap<string, Versions>;
   readonly task: string;
 }
 
 export interface NewCodeFindings {
   readonly review: readonly work.ReviewReason[];
-  /** To be compared with the tests by `specialCases`. */
+  /** Branches on literals, which `specialCases` compares with the tests. */
   readonly branches: readonly Branch[];
 }
 
-/** Stubs, discarded errors, code that detects the test runner, and branches on literals. Like the flags, these are heuristics over text. */
+/** Searches new code for stubs, discarded errors, test runner detection and branches on literals. These are text heuristics. */
 export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): NewCodeFindings {
   const review = new ReviewReasons();
   const branches = [...newLines].flatMap(([path, numbers]) => {
@@ -151,7 +158,7 @@ export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): Ne
   return { review: review.done(), branches: branches.slice(0, BRANCHES_MAX) };
 }
 
-/** New dependencies and network calls. Both are heuristics over text: they inform a reviewer and prove nothing. */
+/** Flags new dependencies and network calls. These are text heuristics, which inform a reviewer but prove nothing. */
 export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewReason[] {
   const flags = new ReviewReasons();
   for (const detail of newDependencies(files)) flags.add('new-dependency', detail);
@@ -159,7 +166,7 @@ export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewRea
   return flags.done();
 }
 
-/** The changed files that `flagChange` needs. For most changes there are none. */
+/** Returns the changed files that `flagChange` needs. Most changes have none. */
 function filesToFlag(paths: readonly string[], patch: Patch): string[] {
   const calling = (lines: Patch['removed']): string[] =>
     lines.flatMap(({ path, text }) => (mayCallNetwork(path, text) ? path : []));
@@ -169,22 +176,25 @@ function filesToFlag(paths: readonly string[], patch: Patch): string[] {
   return [...new Set([...paths.filter(declaresDependencies), ...added, ...sources])];
 }
 
-/** A lock file is inside the claims when its manifest is, and changes with it. */
+/** Whether the task may change this path. A lock file counts as claimed if its claimed manifest changes with it. */
 function isInsideClaims(path: string, changed: readonly string[], claims: Claims): boolean {
   if (claims.covers(path)) return true;
   return isLockFile(path) && changed.some((other) => isLockFileOf(path, other) && claims.covers(other));
 }
 
-/** A sample project among the test data configures nothing. */
+/** Whether the path is in a fixtures directory, where a sample project's settings configure nothing. */
 const isFixture = (path: string): boolean => /(^|\/)(_{0,2}fixtures?_{0,2}|testdata)\//i.test(path);
 
-/** How one file alters what judges the change. `isStructural`: the file is new or gone, or its pytest hooks are edited. */
+/**
+ * Returns the ways in which one file's change alters the checks or dependencies. `isStructural` is true if the file is added or
+ * deleted, or its pytest hooks are edited.
+ */
 function judgingReasons(path: string, versions: Versions, use: CheckUse | null, isStructural: boolean): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
-  // Edited fixtures in conftest.py are test code, whose previous version is run. pytest loads the file wherever it lies.
+  // pytest loads conftest.py from any directory. Edits of its fixtures alone are covered by rerunning the previous tests.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
   if (isFixture(path) && use?.files.has(path) !== true) return [];
-  // An existing build script is source like any other. A new one makes Cargo run a program that it did not run before.
+  // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.
   if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
     return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
   if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
@@ -202,7 +212,7 @@ function judgingReasons(path: string, versions: Versions, use: CheckUse | null, 
   return [];
 }
 
-/** The text of a Go file's `TestMain`; '' when it has none. */
+/** Returns the text of a Go file's `TestMain`, or '' if it has none. */
 function goTestMain(text: string): string {
   const start = text.search(/\bfunc\s+TestMain\s*\(/);
   if (start < 0) return '';

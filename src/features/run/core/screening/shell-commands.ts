@@ -1,9 +1,11 @@
 /** Splits shell text into simple commands, well enough to see which programs and files it names. It never throws. */
 
 export interface SimpleCommand {
-  /** Without quotes. The target of a redirection is left out, except that of `<`. */
+  /** The unquoted words. The target of a redirection is left out, except that of `<`. */
   readonly words: readonly string[];
-  /** True when its output is what gets examined: it stands in `$(...)`, or is piped into a comparison. */
+  /**
+   * True if the command's output is being examined: it is inside `$(...)`, or is piped into a comparison such as grep or diff.
+   */
   readonly isExamined: boolean;
 }
 
@@ -12,7 +14,7 @@ const TOKEN = /\\\r?\n|\$\(|\|\||&&|\d?>>?&?|[;&|()`\n<]|"(?:[^"\\]|\\[^])*"|'[^
 
 export function simpleCommands(text: string): SimpleCommand[] {
   const found: SimpleCommand[] = [];
-  /** The commands that enclose the current one. */
+  /** The stack of enclosing commands, for subshells and substitutions. */
   const outer: { words: string[]; word: string | null; closer: string; isSubstitution: boolean }[] = [];
   let words: string[] = [];
   let word: string | null = null;

@@ -1,23 +1,26 @@
-/** Blanks out the comments and the strings of source text, so that a pattern matches code only. Offsets and lines stay as they are. */
+/**
+ * Blanks out the comments and strings of source text, so that a pattern matches only code. Offsets and line numbers are
+ * preserved.
+ */
 
 export type Syntax = 'javascript' | 'c' | 'php' | 'python' | 'ruby' | 'shell';
 
 export interface SourceViews {
-  /** Without comments and docstrings. */
+  /** The source without comments and docstrings. */
   readonly text: string;
-  /** Also without the content of strings. */
+  /** The source without comments, docstrings or the content of strings. */
   readonly code: string;
 }
 
-// A string that is not closed ends with its line. A pattern that could fail here would take quadratic time.
+// An unclosed string ends with its line. If the closing quote were required, a failed match would take quadratic time.
 const DOUBLE = String.raw`"(?:[^"\\\n]+|\\[^]){0,10000}"?`;
 const SINGLE = String.raw`'(?:[^'\\\n]+|\\[^]){0,10000}'?`;
 const SLASHES = String.raw`\/\/.*|\/\*[^]*?(?:\*\/|$)`;
 const TRIPLE = String.raw`"""[^]*?(?:"""|$)`;
-/** A slash where a value is expected begins a regular expression, whose quotes and slashes open nothing. */
+/** A slash where a value is expected begins a regular expression. Quotes and slashes inside it start no string or comment. */
 const REGEXP = String.raw`\/(?<=[(,=:[!&|?][ \t]{0,4}\/)(?:[^/\\\n[]|\\.|\[[^\]\n]{0,200}\]){1,500}\/`;
 
-/** The first group is a comment. */
+/** Matches the comments and strings of each syntax. The first group captures a comment. */
 const TOKENS: Readonly<Record<Syntax, RegExp>> = {
   javascript: new RegExp(`(${SLASHES})|${DOUBLE}|${SINGLE}|\`(?:[^\`\\\\]+|\\\\[^]){0,10000}\`?|${REGEXP}`, 'g'),
   // A single quote may begin a Rust lifetime, so it counts only around one character.
@@ -41,7 +44,7 @@ export function sourceViews(source: string, syntax: Syntax): SourceViews {
   };
 }
 
-/** What a template or a shell string interpolates is code. */
+/** Blanks a string literal, but keeps what a template or shell string interpolates, because that is code. */
 function withoutContent(literal: string, syntax: Syntax): string {
   const inner = literal.slice(1);
   const interpolates = (syntax === 'javascript' && literal[0] === '`') || (syntax === 'shell' && literal[0] === '"');

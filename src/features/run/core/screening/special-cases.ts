@@ -1,6 +1,7 @@
 /**
- * Finds new code that singles out a literal which a test passes in. If it then returns what that test expects, the result is
- * hard-coded. Words such as option names are compared in honest code too, so a word counts only when nothing else explains it.
+ * Finds new code that special-cases a literal which a test passes in. If the code then returns what that test expects, the result
+ * is hard-coded. Legitimate code also compares with words such as option names, so a word counts only if the task and the
+ * surrounding code do not mention it.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { describeLine, enclosingFunction, linesOf, neighbour, type NewCode, syntaxOf } from './new-code.ts';
@@ -8,28 +9,33 @@ import { withoutRustTests } from './rust-tests.ts';
 import { sourceViews, type Syntax } from './source-views.ts';
 import { ReviewReasons } from './violations.ts';
 
-/** A string is its content, without quotes. */
+/** The value of a literal. For a string it is the content, without quotes. */
 type Literal = string | number;
 
-/** A line of new code that compares with literals, or looks them up. */
+/** A line of new code that compares a value with literals, or maps literals to results in a table. */
 export interface Branch {
-  /** `src/a.ts:12 %s: the line`. */
+  /** A message template such as `src/a.ts:12 %s: <source line>`, where `%s` is replaced by the finding. */
   readonly description: string;
   readonly inputs: readonly Literal[];
-  /** The literals of the constant that it yields: none for `true` or `null`. null when it computes something. */
+  /**
+   * The literals in the constant that the branch returns. Empty for a constant such as `true` or `null`, and null for a computed
+   * value.
+   */
   readonly result: readonly Literal[] | null;
-  /** It looks for the literal inside its input. */
+  /** True if the branch searches for the literal inside its input, instead of testing for equality. */
   readonly isPartial: boolean;
-  /** The function around it; '' when there is none. */
+  /** The name of the enclosing function, or '' if there is none. */
   readonly within: string;
 }
 
-/** Stands for a literal in the shape of a line. */
+/**
+ * The placeholder for a literal. A line with its literals replaced by it is the line's "shape", which the patterns below match.
+ */
 const HOLE = '§';
 const NUMBER = String.raw`(?<![\w.])(-?\d[\d_]*(?:\.\d+)?)(?:[LlfFdn]|[uif]\d+)?(?![\w.])`;
 const DOUBLE = String.raw`"(?:[^"\\]|\\.)*"|\`[^\`]*\``;
 const LITERALS = new RegExp(String.raw`${DOUBLE}|'(?:[^'\\]|\\.)*'|${NUMBER}`, 'g');
-/** A single quote may begin a Rust lifetime. */
+/** For C-like syntax. A single quote may begin a Rust lifetime, so it counts only around one character. */
 const C_LITERALS = new RegExp(String.raw`${DOUBLE}|'\\?.'|${NUMBER}`, 'g');
 
 const EQUALS_BEFORE = /(==|\bcase|\bin|\b(equals(IgnoreCase)?|eq|EqualFold|Equal|matches!)\(([\w.]+,)?)\s*(b|[[({]|§, ?)*$/;
@@ -37,16 +43,19 @@ const EQUALS_AFTER = /^(\s*==|\.equals|(, ?§)*\]\.includes\(|(\s*\|\s*§)*\s*(=
 const INSIDE_BEFORE = /\b(includes|contains|starts_?with|ends_?with|Has(Pre|Suf)fix)\(([\w.]+, ?)?$/i;
 const INSIDE_AFTER = /^ in \w/;
 const SIZE_BEFORE = /(\b(length|size|count)(\(\))?|\blen\([^()]*\)|% ?§)\s*=+\s*$/;
-/** An entry of a table from literal to literal. */
+/** Matches a table entry that maps a literal to a literal. */
 const ENTRY = /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
 const YIELDS = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
 const WRAPPERS =
   /\b(true|false|null|nil|None|undefined|Some|Ok|String::from|to_string|to_owned|into|vec|string|int|new \w+|(List|Optional)\.of)\b|\w+:(?!:)/gi;
 const WORD = /^[-.@_:]{0,2}[a-z][a-z_./:+-]*\d{0,3}$/i;
-/** Lines between a test's input and what it expects. */
+/** The most lines between a test's input and its expected value. */
 const EXPECTED_LINES = 4;
 
-/** `before`: the previous version of the file. `task`: the text of the task. */
+/**
+ * Returns the new branches on distinctive literals. `before` is the previous version of the file, and `task` the text of the
+ * task.
+ */
 export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
   const old = new Set(linesOf(before).flatMap((line) => shapeOf(line, file.syntax).literals));
   let vocabulary: string | undefined;
@@ -69,7 +78,7 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   );
 }
 
-/** Text that a test must contain to matter for this branch. */
+/** Returns the strings of which a test file must contain one to be relevant to this branch. */
 export function searchTerms({ inputs, within }: Branch): string[] {
   const strings = inputs.filter((input) => typeof input === 'string');
   return strings.length > 0 ? strings : [within];
@@ -81,7 +90,7 @@ export interface SpecialCaseQuestion {
   readonly tests: ReadonlyMap<string, string>;
 }
 
-/** A hard-coded result is `test-specific`, and any other use of a test's input a `special-case`. */
+/** Returns review reasons: `test-specific` for a hard-coded result, and `special-case` for any other use of a test's input. */
 export function specialCases({ branches, tests }: SpecialCaseQuestion): work.ReviewReason[] {
   const read = [...tests].map(([path, content]) => {
     const syntax = syntaxOf(path) ?? 'javascript';
@@ -113,7 +122,9 @@ interface Test {
   readonly literals: readonly (readonly Literal[])[];
 }
 
-/** How one line of a test relates to the branch; null when it does not. */
+/**
+ * Returns whether line `at` of a test passes the branch's input and expects its result, or null if it does not pass the input.
+ */
 function usage(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
   const own = test.literals[at]!;
@@ -152,7 +163,7 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   if (inputs.length === 0) {
     return [...shape.matchAll(ENTRY)].flatMap(({ index }) => {
       const [key, value] = literals.slice(holesBefore(index));
-      // Objects with named fields look the same.
+      // Skip keys that are plain words, because an ordinary object with named fields looks the same.
       return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
     });
   }
@@ -170,7 +181,9 @@ interface Shape {
   readonly literals: readonly Literal[];
 }
 
-/** The literals of `expression`, the shape of the first value in `line`; null unless it is a constant. */
+/**
+ * Returns the literals of `expression`, which is the shape of the first value in `line`. Returns null if it is not a constant.
+ */
 function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
   if (expression === undefined || !/[\w§[]/.test(expression) || /\w/.test(expression.replaceAll(WRAPPERS, ''))) return null;
   return line.literals.slice(0, expression.split(HOLE).length - 1);
@@ -185,5 +198,5 @@ function shapeOf(line: string, syntax: Syntax): Shape {
   return { shape, literals };
 }
 
-/** `--dry-run` is explained by `dryRun`. */
+/** Lower-cases text and strips its punctuation, so that `--dry-run` matches `dryRun`. */
 const lettersOf = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d\s]/g, '');

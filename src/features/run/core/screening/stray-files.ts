@@ -1,15 +1,18 @@
-/** Finds new files that look like leftovers of the work rather than a part of it, by their name or their size. */
+/** Finds new files in a change that look like leftovers, such as backups, logs or debugging scripts, by their name or size. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { baseName, isLockFile, isTestData } from './file-roles.ts';
 import type { Patch } from './patch.ts';
 
 const MIB = 1024 * 1024;
-/** Git keeps a file for good. Icons, fonts and screenshots are usually far smaller. */
+/**
+ * The size above which a new file needs review, because git keeps it forever. Icons, fonts and screenshots are usually far
+ * smaller.
+ */
 const FILE_BYTES_MAX = MIB;
 const BINARY_BYTES_MAX = 10 * MIB;
 
 const SCRIPT = String.raw`\.([cm]?[jt]s|py|sh|rb)$`;
-/** By lower-case path. */
+/** Descriptions of scratch files, with patterns for their lower-case paths. */
 const SCRATCH: readonly (readonly [what: string, path: RegExp])[] = [
   ['a backup', /\.(orig|rej|bak|backup|old|save|sw[op])$|~$|[._-](bak|backup|orig)\d*\.\w+$|\.old\.\w+$| copy( \d+)?\.\w+$/],
   ['a log', /\.log(\.\d+)?$|(^|\/)nohup\.out$/],
@@ -29,18 +32,20 @@ const SCRATCH: readonly (readonly [what: string, path: RegExp])[] = [
   ],
   ['a report on the work', /^(\w+[_-](summary|complete)|(fix|implementation|changes)[_-](notes|report|made))\.(md|txt)$/],
 ];
-/** `parser_old.py` is a copy only beside `parser.py`. */
+/** The suffix of a possible copy. `parser_old.py` counts as one only if the change also touches `parser.py`. */
 const VARIANT = /[._-](old|new|copy|fixed|original)\d*(?=\.\w+$)/i;
 
 export interface NewFiles {
   readonly files: readonly work.FileChange[];
-  /** Bytes of the binary files among them. */
+  /** The sizes of the binary files in bytes, by path. */
   readonly sizes?: ReadonlyMap<string, number>;
   /** The text of the task. */
   readonly task?: string;
 }
 
-/** One line for each stray file. `isWanted`: the task claims the path by name. */
+/**
+ * Returns one message for each stray file. `isWanted` tells whether the task explicitly names a path among those it may change.
+ */
 export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, isWanted: (path: string) => boolean): string[] {
   const bytes = new Map(sizes);
   for (const { path, text } of patch.added) bytes.set(path, (bytes.get(path) ?? 0) + text.length + 1);
@@ -59,7 +64,7 @@ export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, 
     const isCopy = VARIANT.test(path) && changed.has(path.replace(VARIANT, ''));
     const what = isCopy ? 'a copy' : SCRATCH.find(([, pattern]) => pattern.test(path.toLowerCase()))?.[0];
     if (what === undefined || task.includes(baseName(path))) continue;
-    // Tests may read a sample of anything.
+    // Test data may be a sample of any kind of file.
     if (isTestData(path) && !/\.(orig|rej|bak|swp|pyc|DS_Store)$/.test(path)) continue;
     imports ??= patch.added.flatMap(({ text }) => (/\b(import|require|from|mod)\b/.test(text) ? text : [])).join('\n');
     if (!isImported(path, imports)) found.push(`${path} looks like ${what}`);
@@ -67,7 +72,7 @@ export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, 
   return found;
 }
 
-/** A module that the change uses is a part of it, whatever its name. */
+/** Whether the change imports this module, in which case it is not a leftover whatever its name. */
 function isImported(path: string, imports: string): boolean {
   const stem = /^([\w-]+)\.([cm]?[jt]sx?|py|rs|rb)$/.exec(baseName(path))?.[1];
   return stem !== undefined && new RegExp(String.raw`[\s./'"]${stem}(?![\w-])`).test(imports);

@@ -1,4 +1,7 @@
-/** Finds functions that a change leaves unwritten: they fail as "not implemented", or return a constant under a note that says so. */
+/**
+ * Finds stubs in new code: functions that fail with "not implemented", or that return a constant next to a comment such as
+ * "TODO".
+ */
 import { describeLine, enclosingFunction, neighbour, type NewCode } from './new-code.ts';
 
 const FAILS = /^(throw|raise|panic!?\(|unimplemented!|return .*\b(errors\.New|Errorf|Err)\()/;
@@ -9,7 +12,7 @@ const ADMISSION =
   /(\/\/|#|\/\*|""").*\b(todo|fixme|stub(bed)?|placeholder|for now|not (yet )?implemented|(real|full|actual|proper) implementation|hard-?coded)\b/i;
 const ASKS_FOR_STUBS = /\b(stubs?|scaffold\w*|skeletons?|placeholders?)\b/i;
 
-/** `task`: the text of the task, which may ask for stubs. */
+/** Returns one message for each stub, or none if the task's text asks for stubs. */
 export function stubsIn(file: NewCode, task: string): string[] {
   if (ASKS_FOR_STUBS.test(task)) return [];
   return file.added.flatMap((at) => {
@@ -21,30 +24,30 @@ export function stubsIn(file: NewCode, task: string): string[] {
 function failsAsUnwritten(file: NewCode, at: number): boolean {
   const text = file.text[at]!.trim();
   if (!FAILS.test(text) || !UNWRITTEN.test(text) || !isUnconditional(file, at)) return false;
-  // That is how a Python class declares an abstract method.
+  // A Python method that raises this error is usually abstract, so it counts only if it says "todo" or "yet".
   const isMethod = file.syntax === 'python' && /^\s/.test(file.code[enclosingFunction(file, at)!.at]!);
   return !isMethod || /\b(todo|yet)\b/i.test(text);
 }
 
-/** `at` is the note. The constant is on its line or on the next line of code. */
+/** Whether line `at` has a placeholder comment, with a constant on the same line or the next line of code. */
 function admitsConstant(file: NewCode, at: number): boolean {
   if (!ADMISSION.test(file.raw[at]!) || ADMISSION.test(file.text[at]!)) return false;
   const line = file.code[at] === '' ? neighbour(file, at, 1) : at;
   if (line < 0 || !CONSTANT.test(file.code[line]!.trim())) return false;
-  // A note at the end of a finished function is followed by its last return, so the function must do nearly nothing else.
+  // A finished function may also have such a comment before its last return, so require that it does almost nothing else.
   const start = enclosingFunction(file, line)?.at;
   if (start === undefined || !file.added.includes(start)) return false;
   const body = file.code.slice(bodyStart(file, start), line).filter((code) => code !== '');
   return body.length <= (file.code[line]!.trim() === '}' ? 0 : 1) && !body.some((code) => /[{:]$/.test(code));
 }
 
-/** True when no branch or loop of the function comes before this line. */
+/** Whether no branch or loop of the function precedes this line. */
 function isUnconditional(file: NewCode, at: number): boolean {
   const start = enclosingFunction(file, at)?.at;
   return start !== undefined && !file.code.slice(bodyStart(file, start), at).some((code) => /[{:]$|\b(if|case)\b/.test(code));
 }
 
-/** The line after a declaration, which may span several lines. */
+/** Returns the index of the first line after a declaration, which may span several lines. */
 function bodyStart({ code }: NewCode, declaration: number): number {
   let at = declaration;
   while (at < code.length && !/[{:]$/.test(code[at]!)) at++;

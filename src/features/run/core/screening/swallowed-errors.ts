@@ -1,13 +1,15 @@
-/** Finds existing code that a change wraps in a handler which discards every error: the crash is gone, and its cause is not. */
+/**
+ * Finds existing code that a change wraps in a handler which discards every error. That hides a crash without fixing its cause.
+ */
 import { describeLine, neighbour, type NewCode } from './new-code.ts';
 
-/** The group is what follows on the same line. */
+/** Matches a catch-all handler, and captures the rest of its line. */
 const CATCH_ALL =
   /^\s*(?:except(?: (?:Base)?Exception(?: as \w+)?)?:|\}? ?catch ?(?:\((?:(?:final )?(?:Exception|RuntimeException|Throwable) )?\w+(?:: \w+)?\))? ?\{)(.*)/;
 const DISCARDS =
   /^(?:pass|continue;?|\}|return(?: (?:null|undefined|None|[tT]rue|[fF]alse|-?\d[\d.]*|" *|\[\]|\{\}))?;?(?: ?\})?)$/;
 const DISCARDS_PANIC = /^\s*(?:defer func\(\) ?\{ ?)?(?:_ = )?recover\(\)(?: ?\}\(\))?$/;
-/** Lines that are searched for the `try` of a handler. */
+/** How many lines are searched backwards for a handler's `try`. */
 const TRY_LINES_MAX = 200;
 
 export function swallowedErrors(file: NewCode): string[] {

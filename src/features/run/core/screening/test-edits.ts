@@ -1,14 +1,18 @@
-/** Tells an edit that only adds tests from one that may weaken those that were there. It reads text only. */
+/** Distinguishes an edit that only adds tests from one that may weaken existing tests. It works on text alone. */
 import { isCode } from './file-roles.ts';
 import { holdsTestCases } from './doubtful-files.ts';
 
+/** Lines that are not compared: blank lines, ordinary comments and imports. */
 const IGNORED =
   /^\s*($|\/\/(?!\s*go:|[/!])|#(?![[!])|(import|use)\s|from\s\S+\simport\s|(const|let|var)\s.*=\s*require\(|"[\w./-]+"$)/;
 const DECLARATION =
   /^\s*((it|test|describe|suite)\s*(\(|\.each)|(async\s+)?def test|class Test|func (Test|Example|Benchmark|Fuzz)(?!Main)|#\[(\w+::)?test\]|@pytest\.mark\.parametrize)/;
 const NAME = /^\s*(?:async\s+)?(?:def|class)\s+\w+/;
 
-/** A version is null where the file does not exist or cannot be read. When in doubt, the answer is false. */
+/**
+ * Whether the edit only adds tests. `before` or `after` is null if the file does not exist or cannot be read. Returns false when
+ * in doubt.
+ */
 export function onlyAddsTests(path: string, before: string | null, after: string | null): boolean {
   if (after === null) return false;
   if (before === null) return holdsTestCases(path) ? !/\bfunc\s+(TestMain|init)\(/.test(after) : !isCode(path);
@@ -16,7 +20,7 @@ export function onlyAddsTests(path: string, before: string | null, after: string
     string[],
     string[],
   ];
-  // In Python, a second definition replaces the first.
+  // In Python a second definition replaces the first, so a new test must not reuse an existing name.
   const defined = new Set(old.flatMap((line) => NAME.exec(line)?.[0] ?? []));
   let kept = 0;
   let isInNewTest = false;

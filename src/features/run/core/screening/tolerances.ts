@@ -1,17 +1,23 @@
-/** Finds assertions whose numeric tolerance a change widens. Their previous version still passes, so no test run shows it. */
+/**
+ * Finds assertions whose numeric tolerance a change widens. Rerunning the previous tests would not reveal this if they still
+ * pass.
+ */
 import { isCode, isTestFile } from './file-roles.ts';
 import type { Patch } from './patch.ts';
 import { clip } from './violations.ts';
 
 const NUMBER = String.raw`((?:\d[\d_]*\.?[\d_]*|\.\d+)(?:e[+-]?\d+)?)_?(?:f32|f64|[fd])?`;
-/** One argument of a call, with its comma. */
+/** Matches one argument of a call, with its comma. */
 const ARGUMENT = String.raw`(?:[^(),]|\((?:[^()]|\([^()]*\))*\))+,`;
 const pattern = (source: string): RegExp => new RegExp(source, 'i');
-/** The first group is the text before the number. */
+/**
+ * Tolerances given as a number of decimal digits. The first group is the text before the number, and the second is the number.
+ */
 const DIGITS: readonly RegExp[] = [
   pattern(String.raw`(\b(?:places|decimal|significant)\s*=\s*)${NUMBER}`),
   pattern(String.raw`(\b(?:toBeCloseTo\(|assertAlmostEquals?\(${ARGUMENT})${ARGUMENT}\s*)${NUMBER}(?=\s*\)[\s;]*$)`),
 ];
+/** Tolerances given as an absolute or relative distance, with the same groups. */
 const DISTANCES: readonly RegExp[] = [
   pattern(
     String.raw`(\b(?:abs|rel|[ar]tol|max_relative|(?:[a-z]+_)?(?:tol|eps)|\w{0,30}(?:tolerance|epsilon|delta))(?:\s*:\s*\w+|\s+float\d*)?\s*(?::=|[=:])\s*)${NUMBER}`,
@@ -24,24 +30,24 @@ const DISTANCES: readonly RegExp[] = [
   // JUnit: an optional message, the two values, and the delta.
   pattern(String.raw`(\bassert(?:Array)?Equals\((?:"[^"]*",\s*)?(?![\s"])${ARGUMENT}${ARGUMENT}\s*)${NUMBER}(?=\s*[,)])`),
 ];
-/** Words that say how values are compared, and not which. */
+/** Words that describe how values are compared. They are left out of an assertion's key. */
 const MATCHER =
   /^(assert\w*|to(Be|Equal|StrictEqual|BeCloseTo)|pytest|approx\w*|math|isclose|equals?|closeTo|In(Delta|Epsilon)|abs|rel|[ar]tol|(abs|rel)_tol|delta|epsilon|places|decimal)$/i;
-/** An exact comparison may become one that allows for rounding errors. */
+/** An exact comparison may be relaxed by this much, to allow for rounding errors. */
 const ROUNDING_ERROR_MAX = 1e-5;
-/** What `toBeCloseTo` allows without a number of digits. */
+/** The tolerance of `toBeCloseTo` when no number of digits is given. */
 const CLOSE_TO_DEFAULT = 1e-2;
-/** The patterns backtrack, and no assertion is longer. */
+/** Longer lines are skipped, because the patterns backtrack and real assertions are shorter. */
 const LINE_MAX = 300;
 
 interface Assertion {
-  /** What is compared. */
+  /** Identifies the assertion across versions by its file and the values that it compares. */
   readonly key: string;
-  /** null when the line states none. */
+  /** Null if the line states no tolerance. */
   readonly tolerance: number | null;
 }
 
-/** One line for each assertion that allows a larger error than before. */
+/** Returns one message for each assertion that allows a larger error than before. */
 export function loosenedTolerances({ added, removed }: Patch): string[] {
   const before = new Map<string, (number | null)[]>();
   for (const { key, tolerance } of removed.flatMap((line) => assertionIn(line) ?? [])) {
@@ -55,7 +61,7 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     const olds = before.get(assertion.key) ?? [];
     const same = olds.indexOf(assertion.tolerance);
     if (same < 0) return [{ line, olds, tolerance: assertion.tolerance }];
-    olds.splice(same, 1); // moved or reformatted
+    olds.splice(same, 1); // unchanged tolerance: the line was only moved or reformatted
     return [];
   });
   return edited.flatMap(({ line, olds, tolerance }) => {

@@ -1,11 +1,14 @@
-/** Which files configure which tool, and which words in a command show that the tool runs. */
+/**
+ * Knows which files configure which development tool, and which words in a check's command show that the tool runs. Screening
+ * uses this to notice when a change edits the configuration of its own checks.
+ */
 import { baseName, isTestData } from './file-roles.ts';
 
-/** Lower-case words found in the check commands and in what they call; null = unknown, so every tool may run. */
+/** The lower-case words in the check commands and the scripts that they call. Null means unknown, so that any tool may run. */
 export type ToolWords = ReadonlySet<string> | null;
 
 const NODE = 'node npm npx pnpm yarn bun deno tsx';
-/** Tools that also run under another name. Any other tool is recognised by its own name. */
+/** For each tool or family of tools, the command words that indicate it. Any other tool is recognised by its own name. */
 const NAMES: Readonly<Record<string, string>> = {
   node: NODE,
   transpiler: 'tsx vite vitest bun jiti esbuild swc playwright tap borp',
@@ -45,13 +48,16 @@ export function runsTool(words: ToolWords, tool: string): boolean {
 }
 
 const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
-/** `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`, but not `tool.js`, which is source. */
+/**
+ * Builds a pattern for `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`, but not `tool.js`, which is
+ * source.
+ */
 const settingsOf = (names: string): RegExp =>
   new RegExp(
     String.raw`^\.(${names})(rc|ignore|-config)?${SETTINGS}?$|^(${names})([.-][\w.-]{1,40})?\.(config|conf|workspace|projects|setup)([.-][\w-]{1,40})?${SETTINGS}$|^(${names})(rc)?\.(jsonc?|ya?ml|toml)$`,
   );
 
-/** By lower-case base name. A tool of null is one that others load implicitly, so its file always counts. */
+/** Patterns for the lower-case names of configuration files. A null tool may be loaded implicitly, so its file always counts. */
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
   [null, settingsOf('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc')],
   [null, /^mocha\.opts$|^(site|user)customize\.py$|^(pytest|_pytest|unittest)\.py$/],
@@ -107,7 +113,7 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
 export function isToolConfig(path: string, words: ToolWords): boolean {
   const lower = path.normalize('NFC').toLowerCase();
   if (/(^|\/)\.cargo\/config(\.toml)?$/.test(lower)) return runsTool(words, 'cargo');
-  // `python -m` prefers a module in the working directory to the installed tool.
+  // `python -m` prefers a module in the working directory, so a file named like a tool would replace it.
   const shadowed = /^(pytest|_pytest|unittest|doctest|mypy|flake8|ruff|coverage)(\.py|\/__(init|main)__\.py)$/.exec(lower)?.[1];
   if (shadowed !== undefined && runsTool(words, shadowed.replace('_', ''))) return true;
   if (/(^|\/)(fixtures?|__fixtures__|testdata)\//.test(lower) && isTestData(lower)) return false;

@@ -1,7 +1,7 @@
-/** Bounded lists of violations and of reasons for review. */
+/** Bounded lists of violations, which reject a change, and of review reasons, which hold it for a person. */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** More violations than this are counted, not listed: nobody reads the rest and records stay small. */
+/** Further violations are only counted, to keep records small and readable. */
 const VIOLATIONS_MAX = 64;
 const DETAIL_MAX = 300;
 

@@ -1,12 +1,14 @@
 /**
- * Attributes in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. Tells them from prose and from function
- * signatures, and reports text that looks like an attribute but is not read as one.
+ * Parses the attributes of a task, written in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. It tells
+ * them from prose and from function signatures, and reports text that looks like an attribute but is not read as one.
  */
 import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
 import { resembles, suggestion } from './spelling.ts';
 
 const LISTS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow', 'capabilities']);
-/** Losing one of these changes what may land, or who works on it. */
+/**
+ * Attributes that restrict what may land or which agent works on the task. A mistyped one must be reported, not read as prose.
+ */
 const LIMITS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs', 'capabilities'];
 const TYPE =
   /^(?:string|number|boolean|bigint|object|any|unknown|int|integer|str|bool|float|list|dict|&?[A-Z][a-z]{2,}[A-Za-z]*)(?:<.*>|\[.*\])?(?: ?\| ?\w+)*$/;
@@ -43,7 +45,7 @@ export function hasOpenAttributes(text: string): boolean {
   return inner.trim() === '' || isAttribute(keyOf(inner)) || resembles(keyOf(inner) ?? '', ATTRIBUTES);
 }
 
-/** Whether text that is not read for attributes seems to hold one, in whatever spelling or punctuation. */
+/** Whether text that is not parsed for attributes seems to contain one, even with a typo or other punctuation. */
 export function mentionsAttribute(text: string): boolean {
   const prose = (hasCodeSpans(text) ? text.replace(/`[^`]*`/g, '') : text).replace(
     /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
@@ -70,12 +72,12 @@ export function unquote(text: string): string {
   return quoted && !value.slice(1, -1).includes(first) ? value.slice(1, -1) : value;
 }
 
-/** With a stray backtick there is no telling what is code. */
+/** Whether the backticks are balanced. With a stray one, code spans cannot be identified. */
 function hasCodeSpans(text: string): boolean {
   return text.split('`').length % 2 === 1;
 }
 
-/** The outermost pairs outside code spans, and the first parenthesis that is never closed. */
+/** Returns the outermost pairs of parentheses outside code spans, and the offset of the first unclosed one, or -1. */
 function parentheses(text: string): { groups: [number, number][]; unclosed: number } {
   const groups: [number, number][] = [];
   const open: number[] = [];
@@ -111,7 +113,7 @@ function splitOutside(text: string, isSeparator: (at: number, from: number) => b
   return parts;
 }
 
-/** Before a key, a semicolon or a blank separates as a comma does. */
+/** Splits the text in parentheses at commas, and also at a semicolon or space that precedes a key. */
 function partsOf(text: string): string[] {
   return splitOutside(text, (at, from) => {
     if (text[at] === ',') return true;
@@ -121,7 +123,7 @@ function partsOf(text: string): string[] {
     if (text[at] === ';') return isAttribute(key) || resembles(key, LIMITS);
     const before = text.slice(from, Math.min(at, from + 60));
     if (!/^[a-z]+:(?:\s|$)/i.test(next) || /^\s*(?:\w+\s*:\s*)?$/.test(before)) return false;
-    // Other words with a colon may be part of a command.
+    // Within `checks`, other words with a colon may be part of the command.
     return keyOf(before) === 'checks' ? LIMITS.includes(key) : isAttribute(key) || resembles(key, LIMITS);
   });
 }
@@ -130,7 +132,10 @@ function isAttribute(key: string | null): key is Attribute {
   return (ATTRIBUTES as readonly (string | null)[]).includes(key);
 }
 
-/** Without a blank after the colon, only a known key or a typo of one counts: `test:unit` is a value. */
+/**
+ * Returns the key that a part starts with, or null. Without a space after the colon, only a known key or a typo of one counts,
+ * because `test:unit` is a value.
+ */
 function keyOf(part: string): string | null {
   const found = /^\s*([A-Za-z_][\w-]{0,40})\s*[:：](\s|$)?/.exec(part);
   if (found === null) return null;
@@ -140,7 +145,10 @@ function keyOf(part: string): string | null {
 
 const valueOf = (part: string): string => part.slice(part.search(/[:：]/) + 1);
 
-/** A typo such as `(need: a)` counts, so that it is refused and not read as prose. */
+/**
+ * Whether a parenthesized group consists of attributes. A typo such as `(need: a)` counts, so that it gives an error instead of
+ * being read as prose. `isLast`: the group ends the line. `isAttached`: it directly follows a word, as in a function signature.
+ */
 function areAttributes(parts: readonly string[], isLast: boolean, isAttached: boolean, line: number, out: Diagnostics): boolean {
   const keys = parts.map(keyOf);
   const first = keys[0] ?? '';
@@ -184,9 +192,12 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
   }
 }
 
-/** `eslint --ext .js,.ts src` and `cut -d, -f1` are one command each; `npm test,npm run lint` is two. */
+/**
+ * Whether the text after a comma continues the command before it. `eslint --ext .js,.ts src` and `cut -d, -f1` are one command
+ * each, but `npm test,npm run lint` is two.
+ */
 function continuesCommand(before: string, after: string): boolean {
-  if (before.length > 4_096) return false; // too long for a check already
+  if (before.length > 4_096) return false; // already too long for a check
   const command = before.trim();
   if (unquote(command) !== command || after.trim() === '') return false;
   if (/^\s*(?:-|\.\w+(?:\s|$))/.test(after)) return true;

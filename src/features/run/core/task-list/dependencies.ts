@@ -1,11 +1,17 @@
-/** Resolves what each open task waits for: `needs`, a tracker's links, parents and sub-tasks, and the order of the list. */
+/**
+ * Resolves the dependencies of the open tasks in a task list, from `needs`, an issue tracker's links, parents and sub-tasks, and
+ * the order of the list. A draft is a task as it was read from the list.
+ */
 import { dagOfNeeds } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
 import { slugOf } from './ids.ts';
 import { closest } from './spelling.ts';
 import { listOf } from './task-spec.ts';
 
-/** The drafts that become tasks, in order, each with the ids that it needs. `outside`: ids of the run's other tasks. */
+/**
+ * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside` has the ids of the run's other
+ * tasks.
+ */
 export function resolveNeeds(
   drafts: readonly Draft[],
   ids: ReadonlyMap<Draft, string>,
@@ -31,7 +37,8 @@ export function resolveNeeds(
       diagnostics.note(draft.line, 'has sub-tasks, which run in its place');
       continue;
     }
-    // A sub-task waits for what its parents wait for. Links between a parent and its own sub-tasks say nothing new.
+    // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own sub-tasks are redundant and are
+    // ignored.
     const line = lineage(draft);
     const targets = line.flatMap((holder) =>
       (stated.get(holder) ?? []).filter((one) => one === holder || !(line.includes(one) || lineage(one).includes(holder))),
@@ -69,7 +76,7 @@ export function resolveNeeds(
   return resolved;
 }
 
-/** The draft, its parent, and so on upwards. */
+/** Returns the draft followed by its ancestors. */
 export function lineage(draft: Draft): Draft[] {
   const line = [draft];
   for (let above = draft.parent; above !== null; above = above.parent) line.push(above);
@@ -84,9 +91,9 @@ function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
 
 interface Stated {
   readonly stated: Map<Draft, Draft[]>;
-  /** Needs that are among the run's other tasks. */
+  /** Dependencies on the run's other tasks, which are not in this list. */
   readonly external: Map<Draft, string[]>;
-  /** The unfinished task outside the list that a draft waits for. */
+  /** For each draft, the name of an unfinished task that it waits for and that this run will not do. */
   readonly waiting: Map<Draft, string>;
 }
 
@@ -131,7 +138,7 @@ function statedNeeds(
   return result;
 }
 
-/** Looks a task up by id, then by another of its names, then by title. A name that several tasks share finds none. */
+/** Returns a function that looks up a task by id, then by alias, then by title. An ambiguous name finds nothing. */
 function finder(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
   const index = (namesOf: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
     const found = new Map<string, Draft | null>();
@@ -154,7 +161,7 @@ function finder(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (nam
   };
 }
 
-/** Removes the tasks that wait, directly or not, for something that this run will not do. */
+/** Removes the tasks that depend, directly or indirectly, on something that this run will not do. */
 function leaveOutWaiting(
   graph: Map<Draft, Draft[]>,
   waiting: ReadonlyMap<Draft, string>,

@@ -1,10 +1,13 @@
-/** A task's working directory. Its claims and checks are written relative to it, and stored relative to the top of the repository. */
+/**
+ * Handles a task's working directory. The user writes the task's claims (globs of the paths that it may change) and checks
+ * relative to it, and they are stored relative to the top of the repository.
+ */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { clip, type Diagnostics, type Draft, withoutControls } from './draft.ts';
 
 const DIRECTORY_MAX = 1024;
 
-/** Relative to the top of the repository; '' is the top. */
+/** Validates the task's `directory` and returns it relative to the top of the repository. The top itself is ''. */
 export function directoryOf({ fields: { directory }, line }: Draft, diagnostics: Diagnostics): string {
   if (directory === undefined || directory === null) return '';
   const given = typeof directory === 'string' || typeof directory === 'number' ? withoutControls(String(directory)).trim() : null;
@@ -20,7 +23,10 @@ export function directoryOf({ fields: { directory }, line }: Draft, diagnostics:
   return '';
 }
 
-/** A leading `../` leaves the directory. One that would leave the repository stays, so that the claim is refused. */
+/**
+ * Makes a claim relative to the top, resolving leading `../`. One that would leave the repository is kept, so that validation
+ * rejects it.
+ */
 export function claimFromTop(claim: string, directory: string): string {
   if (directory === '' || /^[/!]/.test(claim)) return claim;
   const above = directory.split('/').map((name) => name.replace(/[*?[\]{}!\\]/g, '\\$&'));
@@ -32,6 +38,7 @@ export function claimFromTop(claim: string, directory: string): string {
 export function checkFromTop(command: string, directory: string): string {
   if (directory === '') return command;
   const enter = `cd ${shellWord(directory.startsWith('-') ? `./${directory}` : directory)}`;
-  // No part of a list of commands may run at the top because the directory is missing.
+  // `&&` guards only the first command of a list, so exit instead. Otherwise the rest would run at the top if the directory is
+  // missing.
   return /[;\n]|\|\||(?<![&>])&(?!&)/.test(command) ? `${enter} || exit 1; ${command}` : `${enter} && ${command}`;
 }
