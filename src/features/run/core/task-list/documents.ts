@@ -1,4 +1,7 @@
-/** YAML, JSON and JSON lines: finds the list of tasks in the document, and the line of each entry. */
+/**
+ * Reads task lists in YAML, JSON and JSON Lines. It finds the list of tasks in the document and the line of each entry, and
+ * passes the entries to `RecordReader`.
+ */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
 import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
 import { entryLines, jsonError, jsonExcess, lineAt } from './json-text.ts';
@@ -8,7 +11,8 @@ import { RecordReader } from './records.ts';
 import { resembles } from './spelling.ts';
 import { yamlError, yamlExcess } from './yaml-text.ts';
 
-const ALIASES_MAX = 100; // in YAML; a billion laughs need more
+const ALIASES_MAX = 100; // limits YAML alias expansion, against "billion laughs" documents
+/** The list in a `prd.json`, the task format of the Ralph agent loop. */
 const RALPH_KEY = 'userStories';
 const LIST_KEYS = ['tasks', 'issues', 'items', RALPH_KEY];
 
@@ -55,7 +59,7 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
   return reader.finish();
 }
 
-/** The keys and values of front matter. `offset`: how many lines come before the text. */
+/** Parses front matter into a record, or returns null. `offset` is the number of lines before the text. */
 export function readYamlRecord(text: string, offset: number, diagnostics: Diagnostics): Record<string, unknown> | null {
   const yaml = parseYaml(text, offset, diagnostics);
   const value = yaml?.document.contents ? valueOf(yaml.document.contents, yaml, diagnostics)?.value : null;
@@ -89,7 +93,7 @@ function valueOf(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { valu
   try {
     return { value: node.toJS(yaml.document, { maxAliasCount: ALIASES_MAX }) as unknown };
   } catch (error) {
-    // Unknown aliases and alias bombs end here.
+    // An unknown alias, or too many aliases, throws.
     const cause = clip(error instanceof Error ? error.message : String(error));
     diagnostics.problem(
       yaml.lineOf(node),
@@ -100,7 +104,7 @@ function valueOf(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { valu
   }
 }
 
-/** The line of each key. The parser's own search for repeated keys is quadratic. */
+/** Returns the line of each key, and reports duplicates. The parser's own duplicate detection takes quadratic time. */
 function keysOf(map: YAMLMap<ParsedNode, ParsedNode | null>, { lineOf }: Yaml, diagnostics: Diagnostics): Map<string, number> {
   const seen = new Map<string, number>();
   for (const { key } of map.items) {
@@ -118,7 +122,8 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   let list = parsed.value;
   let story: string | null = null;
   if (isRecord(list) && !holdsList(list)) {
-    if (Object.keys(list).some((key) => meaningOf(key)?.meaning === 'title')) list = [list]; // as `gh issue view --json` prints it
+    // A single issue, as `gh issue view --json` prints it.
+    if (Object.keys(list).some((key) => meaningOf(key)?.meaning === 'title')) list = [list];
     else {
       const tag = taskMasterTag(list, diagnostics);
       if (tag !== null) list = list[tag];
@@ -143,7 +148,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   return reader.finish();
 }
 
-/** Ralph works on one story at a time, the lowest `priority` first, so a story may build on those before it. */
+/** Reads Ralph's user stories. Ralph works on one at a time, lowest `priority` first, so a story may build on those before it. */
 function readStories(
   stories: readonly unknown[],
   feature: string,
@@ -179,14 +184,15 @@ export function readJsonLines(text: string, diagnostics: Diagnostics): Draft[] {
   bounded(text.split('\n'), diagnostics).forEach((line, i) => {
     const parsed = line.trim() === '' || reader.isFull ? null : parseJson(line, i + 1, diagnostics);
     if (parsed === null) return;
-    const kind = isRecord(parsed.value) ? parsed.value['_type'] : undefined; // Beads also exports records that are not issues
+    // The Beads tracker also exports records that are not issues.
+    const kind = isRecord(parsed.value) ? parsed.value['_type'] : undefined;
     if (typeof kind === 'string' && kind !== 'issue') diagnostics.note(i + 1, `a \`${clip(kind)}\` record is not a task`);
     else reader.addValue(parsed.value, i + 1);
   });
   return reader.finish();
 }
 
-/** A whole object on the first line, and more after it. */
+/** Detects JSON Lines: a complete object on the first line, followed by more lines. */
 function isJsonLines(text: string): boolean {
   const [first = '', ...rest] = text.trim().split('\n', 2);
   return rest.length > 0 && first.startsWith('{') && first.trimEnd().endsWith('}') && !/^\{\s{0,20}"tasks"/.test(first);
@@ -196,7 +202,7 @@ function holdsList(value: unknown): boolean {
   return isRecord(value) && LIST_KEYS.some((key) => Array.isArray(value[key]));
 }
 
-/** Task Master keeps one list for each tag: `{"master": {"tasks": [...]}, "feature-x": ...}`. */
+/** Chooses the list to read from a Task Master file, which has one per tag: `{"master": {"tasks": [...]}, "feature-x": ...}`. */
 function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): string | null {
   const tags = Object.keys(top).filter((key) => holdsList(top[key]));
   const filled = tags.filter((key) => ((top[key] as { tasks?: unknown[] }).tasks?.length ?? 0) > 0);
@@ -213,7 +219,7 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
   return tag ?? null;
 }
 
-/** The key that holds the list. An attribute beside it would apply to no task, so it is refused. */
+/** Returns the top-level key that has the task list. A task attribute next to it would apply to no task, so it is an error. */
 function listKey(
   keys: readonly string[],
   isList: (key: string) => boolean,
@@ -241,7 +247,10 @@ function bounded<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T
   return [];
 }
 
-/** `line`: that of a text which is one line of its file, otherwise 0. */
+/**
+ * Parses JSON, or reports the error and returns null. `line` is the line number if the text is one line of its file, and
+ * otherwise 0.
+ */
 function parseJson(text: string, line: number, diagnostics: Diagnostics): { value: unknown } | null {
   let problem = jsonExcess(text);
   try {

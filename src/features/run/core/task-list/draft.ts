@@ -1,21 +1,24 @@
-/** What every reader of a task list produces: drafts, which `settle.ts` turns into tasks, and diagnostics. */
+/**
+ * The types and limits that all readers of task lists share. A reader produces drafts, which `settle.ts` turns into tasks, and
+ * diagnostics for the user.
+ */
 import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 
-export const TASKS_MAX = 10_000; // as many as a RunSpec holds
-/** Finished tasks count here, and a tracker's export is mostly those. */
+export const TASKS_MAX = 10_000; // the limit of a RunSpec
+/** The most entries in a file. It includes finished tasks, which make up most of a tracker's export. */
 export const RECORDS_MAX: number = 10 * TASKS_MAX;
-export const NEEDS_MAX = 256; // as many as a TaskSpec holds
-export const NESTING_MAX = 100; // of a file's syntax; parsers recurse, or take quadratic time
+export const NEEDS_MAX = 256; // the limit of a TaskSpec
+export const NESTING_MAX = 100; // syntactic depth; parsers recurse, or take quadratic time
 export const TEXT_MAX = 32_768;
-export const DEPTH_MAX = 32; // of nested lists and sub-tasks; readers recurse
-const PROBLEMS_MAX = 20; // whoever has fixed twenty runs it again
+export const DEPTH_MAX = 32; // depth of nested lists and sub-tasks; readers recurse
+const PROBLEMS_MAX = 20; // further problems show up once these are fixed
 const NOTES_MAX = 40;
 const RANGES_MAX = 12;
 const FILES_SHOWN = 3;
 
 export const EXAMPLE = 'write lines such as `- [ ] fix the parser (claims: src/parser/**, checks: npm test)`';
 
-/** What may stand in parentheses after a title. */
+/** The keys that may appear in parentheses after a title. */
 export const ATTRIBUTES = [
   'id',
   'needs',
@@ -36,19 +39,24 @@ export interface ReadOptions {
   readonly readAs?: readonly TaskReading[] | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
   readonly directory?: string | undefined;
-  /** A derived id ends with a hash of the title, so that it stays when other tasks are added, moved or removed. */
+  /**
+   * If set, a derived id ends with a hash of the title, so that it does not change when other tasks are added, moved or removed.
+   */
   readonly hasStableIds?: boolean | undefined;
 }
 
-/** A dependency on a done or cancelled task is fulfilled. One on a postponed task leaves the dependent task out too. */
+/**
+ * The state of a listed task. A dependency on a done or cancelled task is fulfilled, and one on a postponed task excludes the
+ * dependent task too.
+ */
 export type State = 'open' | 'done' | 'cancelled' | 'postponed';
 
-/** A task named by prose or by a tracker. Unlike `needs`, it may be missing from the list. */
+/** A reference to a task from prose or from a tracker's link. Unlike with `needs`, the task may be missing from the list. */
 export interface Reference {
   readonly name: string;
-  /** What the source says about its state. */
+  /** The referenced task's state, if the source gives it. */
   readonly state?: State;
-  /** True when the words may not mean a task at all, so that finding none is not worth a note. */
+  /** True if the words may not refer to a task at all, so that a failed lookup needs no note. */
   readonly tentative?: boolean;
 }
 
@@ -57,9 +65,9 @@ export interface Draft {
   readonly line: number;
   readonly fields: Fields;
   state: State;
-  /** What its id is derived from, if not the title. */
+  /** The text from which the id is derived, if not the title. */
   slugSource?: string;
-  /** Other names that dependencies may use for it: `2.1`, a tracker's internal id. */
+  /** Other names by which dependencies may refer to it, such as `2.1` or a tracker's internal id. */
   readonly aliases: string[];
   readonly dependsOn: Reference[];
   /** Tasks that depend on this one. */
@@ -67,11 +75,11 @@ export interface Draft {
   /** Dependencies that follow from its position in the list. */
   after: readonly Draft[];
   parent: Draft | null;
-  /** Whether it remains a task, run after its sub-tasks, when it has any. Otherwise it only groups them. */
+  /** If it has sub-tasks: whether it remains a task that runs after them, instead of only grouping them. */
   hasOwnWork: boolean;
-  /** Headings and introductions, placed before its text. */
+  /** The enclosing headings and introductions, which are placed before its text. */
   context: string;
-  /** How many characters of its text are in the paragraph of its title. Nothing is placed between them and the title. */
+  /** How many leading characters of its text belong to the title's paragraph. The context is inserted after them. */
   leadLength?: number;
 }
 
@@ -81,26 +89,29 @@ export function newDraft(line: number, fields: Fields, state: State = 'open'): D
 }
 
 export interface TaskProblem {
-  /** Within a folder of task files. */
+  /** The file, when a folder of task files is read. */
   readonly file?: string;
-  /** From 1; 0 = the file as a whole. */
+  /** The line, from 1, or 0 for the file as a whole. */
   readonly line: number;
   readonly what: string;
+  /** How to fix the problem. */
   readonly todo: string;
 }
 
-/** A file of a folder. The lines of all files are numbered in one sequence, and `offset` of them come before this file. */
+/**
+ * A file in a folder of task files. The lines of all files are numbered in one sequence, and `offset` of them precede this file.
+ */
 export interface Source {
   readonly name: string;
   readonly offset: number;
 }
 
-/** Problems refuse the list. Notes say what was left out or could have been meant otherwise. */
+/** Collects problems, which reject the task list, and notes, which report what was left out or was ambiguous. */
 export class Diagnostics {
   readonly problems: TaskProblem[] = [];
-  /** By text: the lines that it applies to. */
+  /** The lines that each note applies to, by its text. */
   readonly #notes = new Map<string, number[]>();
-  /** Empty for a single file. */
+  /** The files of a folder, or empty when a single file is read. */
   readonly sources: Source[] = [];
 
   problem(line: number, what: string, todo: string): void {
@@ -108,27 +119,27 @@ export class Diagnostics {
     this.problems.push({ line, what, todo });
   }
 
-  /** Notes with the same text are merged. Line 0 is the file as a whole. */
+  /** Adds a note. Notes with the same text are merged, and line 0 means the file as a whole. */
   note(line: number, text: string, lastLine: number = line): void {
     const lines = this.#notes.get(text) ?? [];
     this.#notes.set(text, lines);
     for (let at = line; at > 0 && at <= lastLine; at++) lines.push(at);
   }
 
-  /** The file and its own line. */
+  /** Converts a line of the combined sequence to a file and its line. */
   locate(line: number): Pick<TaskProblem, 'file' | 'line'> {
     const source = this.sources.findLast(({ offset }) => offset < line);
     return source === undefined ? { line } : { file: source.name, line: line - source.offset };
   }
 
-  /** `lines 3-5, 9`, or the names of the files. */
+  /** Formats lines as `lines 3-5, 9`, or as file names when a folder is read. */
   places(lines: readonly number[], unit = 'line'): string {
     if (this.sources.length === 0) return ranges(lines, unit);
     const shown = new Set(lines.slice(0, FILES_SHOWN).map((line) => clip(this.locate(line).file ?? '')));
     return `${[...shown].join(', ')}${lines.length > FILES_SHOWN ? ` and ${lines.length - FILES_SHOWN} more` : ''}`;
   }
 
-  /** `unit` is what a position is called. */
+  /** Formats the notes. `unit` is the word for a position. */
   notes(unit: 'line' | 'message' = 'line'): string[] {
     const all = [...this.#notes];
     const shown = all
@@ -142,7 +153,7 @@ export class Diagnostics {
   }
 }
 
-/** `line 3`, `lines 3-5, 9`. */
+/** Formats numbers as ranges, such as `line 3` or `lines 3-5, 9`. */
 function ranges(lines: readonly number[], unit: string): string {
   const sorted = [...new Set(lines)].toSorted((a, b) => a - b);
   const spans: [number, number][] = [];
@@ -156,7 +167,8 @@ function ranges(lines: readonly number[], unit: string): string {
   return `${unit}${sorted.length > 1 ? 's' : ''} ${shown.join(', ')}${more}`;
 }
 
-// Task lists reach terminals, commit messages and arguments, so nothing in them may control those.
+// Control and bidirectional override characters. They are removed because task text reaches terminals, commit messages and
+// arguments.
 // oxlint-disable-next-line no-control-regex -- these are what is removed
 const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
 
@@ -172,7 +184,7 @@ export function withoutControls(text: string): string {
   return withoutEscapes(text).replace(CONTROLS, '');
 }
 
-/** A user's value as part of a one-line message. */
+/** Shortens and sanitizes a user's value for a one-line message. */
 export function clip(text: string): string {
   const line = withoutControls(text.slice(0, 1_000)).replace(/\s+/g, ' ');
   return line.length > 120 ? `${line.slice(0, 117)}...` : line;

@@ -1,4 +1,4 @@
-/** One task written as text: a title line with attributes, and the lines below it. */
+/** Reads one task that is written as text: a title line with optional attributes in parentheses, and the lines below it. */
 import { hasOpenAttributes, mentionsAttribute, takeAttributes, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { Diagnostics, type Draft, type Fields, newDraft, type State, withoutControls } from './draft.ts';
 import { outdent } from './outline.ts';
@@ -10,17 +10,21 @@ export interface Line {
   readonly isCode: boolean;
 }
 
-const WRAPPED_LINES_MAX = 40; // attributes that are still open after so many lines lack their parenthesis
+const WRAPPED_LINES_MAX = 40; // attributes still open after this many lines lack their closing parenthesis
 const BULLET = /^\s*(?:[-*+]|\d{1,9}[.)])\s/;
 
-export const WRAP_COLUMN_MIN = 60; // a shorter line was not wrapped by an editor
-const TITLE_LINE_MAX = 200; // a longer one was not wrapped either
+export const WRAP_COLUMN_MIN = 60; // a shorter line is assumed not to be wrapped by an editor
+const TITLE_LINE_MAX = 200; // a longer line is assumed not to be wrapped either
 const MARKER_WIDTH = '- [ ] '.length;
+/** Matches a line that ends in mid-sentence. */
 const UNFINISHED = /(?:,|\b(?:an|the|and|or|but|of|to|in|on|for|with|from|by|that|which|except|unless|not))$/;
-/** In a task with steps, "after step 2" means one of those. */
+/** Matches an explicit dependency line. In a task with steps only these count, because "after step 2" refers to its own steps. */
 const DEPENDENCY_LINE = /^[\s*_>+-]{0,40}(?:depends|dependencies|blocked by|prerequisites?)\b|\b(?:depends on|blocked by) task/i;
 
-/** `form`: the lines directly below the title of an `item` may continue it. A `section` has steps. */
+/**
+ * Reads a task into a draft. If `form` is `item`, the lines directly below the title may continue it. A `section` is a heading
+ * whose body has steps.
+ */
 export function readEntry(
   head: Line,
   body: readonly Line[],
@@ -28,7 +32,8 @@ export function readEntry(
   shared: Diagnostics,
   form: 'item' | 'section' | 'text' = 'text',
 ): Draft {
-  const diagnostics = state === 'open' ? shared : new Diagnostics(); // of a finished task only the id counts
+  // Only the id of a finished task matters, so discard its diagnostics.
+  const diagnostics = state === 'open' ? shared : new Diagnostics();
   const fields: Fields = {};
   const lines = [head, ...body];
   const kept: Line[] = [];
@@ -97,7 +102,7 @@ function continues(above: string, line: string): boolean {
   return UNFINISHED.test(end) || (above.trim().length >= WRAP_COLUMN_MIN - MARKER_WIDTH && /^\s*[\p{Ll}\d`(]/u.test(line));
 }
 
-/** A task given as one string: the first line is its title. */
+/** Reads a task that is given as one string, whose first line is its title. */
 export function readMessage(text: string, position: number, diagnostics: Diagnostics): Draft {
   let isFenced = false;
   const [head, ...body] = text.split('\n').map((line) => {

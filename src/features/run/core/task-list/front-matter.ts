@@ -1,4 +1,7 @@
-/** Markdown files that are one task each, as Backlog.md writes them: the front matter has the fields, and the body is the text. */
+/**
+ * Reads Markdown files that are one task each, as the Backlog.md tool writes them. The front matter has the fields, and the body
+ * is the task's text.
+ */
 import { readYamlRecord } from './documents.ts';
 import type { Diagnostics } from './draft.ts';
 import { marksOf } from './markers.ts';
@@ -7,14 +10,17 @@ import { phaseIn } from './phases.ts';
 import type { Field, RecordReader } from './records.ts';
 import { boxesIn, isStatedTask, isTaskHeading } from './task-sections.ts';
 
-/** Lists that the agent needs to see, though they set nothing. */
+/** Front matter lists that set no field but are appended to the text, so that the agent sees them. */
 const SHOWN = ['references', 'documentation'];
 
 export function hasTitle({ frontMatter }: Outline): boolean {
   return /^title:[ \t]*\S/im.test(frontMatter);
 }
 
-/** A plan may have a title too. Its body then marks its tasks, and no tracker has given it an id and a status. */
+/**
+ * Whether the file is a single task. A plan can also have a title, but then its body marks its tasks and it has no `id` and
+ * `status`.
+ */
 export function isOneTask(outline: Outline): boolean {
   if (!hasTitle(outline)) return false;
   const { frontMatter, blocks } = outline;
@@ -25,7 +31,7 @@ export function isOneTask(outline: Outline): boolean {
   );
 }
 
-/** `offset`: how many lines of other files come before this one. */
+/** Adds the file's task to `reader`. `offset` is the number of lines in the files before this one. */
 export function addFileTask(
   outline: Outline,
   offset: number,
@@ -33,7 +39,7 @@ export function addFileTask(
   reader: RecordReader,
   diagnostics: Diagnostics,
 ): void {
-  // Backlog.md accepts `assignee: @name`, which YAML does not.
+  // Backlog.md accepts `assignee: @name`, which is invalid YAML, so quote it.
   const source = outline.frontMatter.replace(/^((?:assignee|reporter):[ \t]*)\[?(@[^\]'\n]*)\]?$/gm, "$1'$2'");
   const record = readYamlRecord(source, offset, diagnostics);
   if (record === null) return;
@@ -47,7 +53,7 @@ export function addFileTask(
   const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
   const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
   if (isDone || isTicked) draft.state = 'done';
-  // Links keep the prefix `task` when a project changes its own.
+  // Links keep the prefix `task` even if the project uses another one for its ids, so add it as an alias.
   const number = typeof record['id'] === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(record['id'])?.[1] : undefined;
   if (number !== undefined) draft.aliases.push(`task-${number}`, number);
 }

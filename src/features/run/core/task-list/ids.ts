@@ -1,9 +1,9 @@
-/** Task ids: validates those that were given and derives the others from titles. */
+/** Assigns task ids: validates those that the task list gives, and derives the others from titles. */
 import { clip, Diagnostics, type Draft } from './draft.ts';
 
-/** `reserved`: ids of tasks that the run already has. */
+/** Returns the id of each draft. `reserved` has the ids that the run already uses. */
 export function assignIds(drafts: readonly Draft[], reserved: readonly string[], diagnostics: Diagnostics): Map<Draft, string> {
-  // Given ids first, so that a derived one never takes a name that somebody chose. Some file systems ignore case in ref names.
+  // Assign explicit ids first, so that a derived id never takes one. Ids become git ref names, so compare them without case.
   const taken = new Map<string, number>();
   const ids = new Map<Draft, string>();
   const isListed = (draft: Draft): boolean => draft.state !== 'postponed';
@@ -12,7 +12,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     const id = givenId(draft, taken, diagnostics);
     if (id !== null) ids.set(draft, id);
   }
-  // A task that does not run only lends its id to dependencies. Where that is invalid or taken, it gets another.
+  // A task that does not run needs its id only as a dependency target. If that id is invalid or taken, it gets a derived one.
   for (const draft of ordered.filter(({ state }) => state !== 'open')) {
     const own = new Diagnostics();
     const id = givenId(draft, taken, own);
@@ -38,7 +38,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   return ids;
 }
 
-/** The first words of the title; '' when none of its letters can stand in a ref. */
+/** Derives an id from the first words of the title, or returns '' if it has no ASCII letters or digits. */
 export function slugOf(draft: Draft): string {
   const title = draft.slugSource ?? (typeof draft.fields.title === 'string' ? draft.fields.title : '');
   const words = title
@@ -60,7 +60,7 @@ function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnost
   const value = draft.fields.id;
   if (value === undefined || value === null || value === '') return null;
   const id = typeof value === 'number' ? String(value) : value;
-  // Ids become parts of refs and of directory names.
+  // Ids become parts of git refs and directory names, which restricts their characters.
   if (typeof id !== 'string' || !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(id) || /\.\.|\.$|\.lock$/i.test(id)) {
     diagnostics.problem(
       draft.line,

@@ -1,12 +1,15 @@
-/** What `JSON.parse` does not tell: the size of a text before it is parsed, the place of a syntax error, and the lines of entries. */
+/**
+ * Scans JSON text for what `JSON.parse` does not report: its size before parsing, the position of a syntax error, and the lines
+ * of array entries.
+ */
 import { isJson } from '../../../../core/kernel/index.ts';
 import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
 
-/** Objects and arrays. Parsing more takes seconds. */
+/** The most objects and arrays. Parsing more would take seconds. */
 const CONTAINERS_MAX = 1_000_000;
 const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
-/** Null if the text is small and flat enough to be parsed. */
+/** Returns a problem if the text is too large or too deeply nested to parse, and otherwise null. */
 export function jsonExcess(text: string): TaskProblem | null {
   let [depth, containers] = [0, 0];
   for (let i = 0; i < text.length; i++) {
@@ -22,11 +25,11 @@ export function jsonExcess(text: string): TaskProblem | null {
   return null;
 }
 
-/** The first syntax error of a text that `JSON.parse` has refused. Its messages often have no position. */
+/** Locates the first syntax error in a text that `JSON.parse` has rejected, because its messages often have no position. */
 export function jsonError(text: string): TaskProblem {
   const closers: string[] = [];
   let expected: 'value' | 'key' | 'colon' | 'comma' = 'value';
-  let previous = 0; // where the last token starts
+  let previous = 0; // offset of the previous token
   const error = (at: number, what: string, todo: string): TaskProblem => ({
     line: lineAt(text, at),
     what: `not valid JSON: ${what}`,
@@ -76,7 +79,7 @@ export function jsonError(text: string): TaskProblem {
   );
 }
 
-/** For each array within `root`, which is parsed from `text`, the lines on which its entries begin. */
+/** Maps each array within `root`, the parsed `text`, to the lines on which its entries begin. */
 export function entryLines(text: string, root: unknown): Map<unknown, number[]> {
   const found = new Map<unknown, number[]>();
   const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
@@ -107,7 +110,7 @@ export function lineAt(text: string, offset: number): number {
   return line;
 }
 
-/** The offset of the closing quote, or the length of the text. */
+/** Returns the offset of the closing quote, or the length of the text if there is none. */
 function stringEnd(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
     let before = at - 1;

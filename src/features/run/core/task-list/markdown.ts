@@ -1,7 +1,7 @@
 /**
- * Markdown and plain text. Decides what the tasks of a document are: the document itself if its front matter has a title, its
- * labelled headings, its checklist items, the rows of a table, its other headings, its list items or its lines. Surrounding prose
- * becomes context, and whatever is left is named in a note.
+ * Reads task lists in Markdown and plain text. The tasks are the first of these that applies: the document itself if its front
+ * matter has a title, its labelled headings, its checklist items, the rows of a table, its other headings, its list items or its
+ * lines. Surrounding prose becomes the tasks' context, and anything that is not used is reported in a note.
  */
 import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
@@ -17,7 +17,9 @@ import { RecordReader } from './records.ts';
 import { markdownTable, readTable } from './table.ts';
 import { taskSections } from './task-sections.ts';
 
-/** Of introductory prose, which is repeated in every task below it. */
+/**
+ * The most characters of context per task. Introductory prose is repeated in every task below it, so the total is limited too.
+ */
 const CONTEXT_MAX = 16_000;
 const CONTEXT_TOTAL_MAX = 4_000_000;
 const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
@@ -28,7 +30,7 @@ interface Section {
   intro: readonly Block[];
 }
 
-/** What stands above a task. */
+/** The headings and prose above a task. */
 interface Surroundings {
   readonly heading: Block | null;
   readonly path: readonly string[];
@@ -70,7 +72,7 @@ export function readMarkdown(
   return applyNumbering(placed, { isChecklist, phases: phasesByLine(blocks, outline.lines), setsOrder }, diagnostics);
 }
 
-/** The blocks of a document without checkboxes, with each task as an item. */
+/** Returns the blocks of a document without checkboxes, with each task converted to a list item. */
 function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
   const { blocks } = outline;
   const headings = form === 'bullets' || form === 'lines' ? null : headingTasks(outline, form === 'headings', diagnostics);
@@ -98,7 +100,7 @@ class ListReader {
   readonly #isChecklist: boolean;
   readonly #diagnostics: Diagnostics;
   readonly #placed: Placed[] = [];
-  /** Prose that reached a task, with its text. */
+  /** The prose blocks that were considered as a task's context, with their text. */
   readonly #used = new Map<Block, string>();
   #contextMax = CONTEXT_MAX;
   #open = 0;
@@ -115,7 +117,7 @@ class ListReader {
     const unread: Block[] = [];
     let pending: Block[] = []; // prose since the last heading or task
     let lead: readonly Block[] = []; // prose that introduces the current list only
-    let label: Block | undefined; // the last prose in this section
+    let label: Block | undefined; // the latest prose block in this section
     let hasTasks = false;
     for (const block of blocks) {
       const section = sections.at(-1)!;
@@ -153,7 +155,7 @@ class ListReader {
   }
 
   #item(block: Block, above: Surroundings, parent: Draft | null): void {
-    if (this.#open > 2 * TASKS_MAX) return; // refused later, even if half of them turn out not to run
+    if (this.#open > 2 * TASKS_MAX) return; // the list will be rejected as too long anyway, even if half of these do not run
     const marks = marksOf(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
     const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
@@ -214,7 +216,10 @@ class ListReader {
     for (const child of subtasks) this.#item(child, { ...inner, isDone }, state === 'open' ? draft : null);
   }
 
-  /** A nested item is a step in the text of its parent, unless it has attributes or a task number of its own. */
+  /**
+   * Whether a nested item is a sub-task, because it has its own attributes or task number. Otherwise it is a step in its parent's
+   * text.
+   */
   #standsAlone(block: Block, parentTitle: string): boolean {
     if (block.kind !== 'item') return false;
     const { box, title } = marksOf(block.title);
@@ -227,7 +232,7 @@ class ListReader {
     return block.kind === 'item' && (marksOf(block.title).box !== null || block.children.some((child) => this.#holdsBox(child)));
   }
 
-  /** The lines below the first one of `block`, without those of `subtasks`. */
+  /** Returns the lines of `block` after its first, without those of `subtasks`. */
   #body(block: Block, subtasks: readonly Block[]): Line[] {
     const lines: Line[] = [];
     let next = 0;
@@ -261,12 +266,12 @@ class ListReader {
     return this.#outline.lines[number - 1] ?? '';
   }
 
-  /** `Backend:` or `**Backend**`. */
+  /** Whether the block is a one-line label for a list, such as `Backend:` or `**Backend**`. */
   #isLabel(block: Block): boolean {
     return block.kind === 'text' && block.line === block.end && /:[*_]*$|^\*\*[^*]+\*\*$/.test(this.#lineAt(block.end).trim());
   }
 
-  /** Two tasks on one line, or one behind a prefix, become text of the task above. */
+  /** Warns about a checkbox in the middle of a line, which is read as text of the enclosing task. */
   #noteStrayBoxes(head: Line, body: readonly Line[]): void {
     for (const { number, text, isCode } of [head, ...body]) {
       const rest = number === head.number ? text : text.replace(LEADING_BOX, '');

@@ -1,10 +1,10 @@
-/** What the marks around a Markdown title say: checkboxes, strikethrough, and section names such as "Done". */
+/** Interprets the markers of a Markdown task: checkboxes, strikethrough, and section names such as "Done". */
 import type { State } from './draft.ts';
 
 export interface Marked {
-  /** What stands between the brackets of its checkbox; null = it has none. */
+  /** The text between the brackets of the checkbox, or null if there is no checkbox. */
   readonly box: string | null;
-  /** Kiro's `- [ ]*`. */
+  /** True for `- [ ]*`, which marks an optional task in Kiro's task lists. */
   readonly isOptional: boolean;
   readonly title: string;
   readonly state: State;
@@ -22,7 +22,7 @@ export function marksOf(line: string): Marked {
   return { box, isOptional: found?.[2] !== undefined, title, state };
 }
 
-/** What a section of a list without checkboxes holds, where its name tells. */
+/** Classifies a section of a list without checkboxes by its title. Returns null if the title is not recognised. */
 export function sectionKind(title: string): 'tasks' | 'done' | 'prose' | null {
   const name = title
     .toLowerCase()

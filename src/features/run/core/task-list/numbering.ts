@@ -1,11 +1,15 @@
-/** The order that task numbers imply: Spec Kit (`T001 [P] ...`, in phases) and Kiro (`2.1 ...`, one after another). */
+/**
+ * Derives the order of a Markdown list's tasks from their numbers, in the formats of two planning tools: Spec Kit
+ * (`T001 [P] ...`, in phases) and Kiro (`2.1 ...`, in sequence). A draft's `after` lists the tasks that it waits for, and
+ * `given: false` marks an optional task.
+ */
 import type { Diagnostics, Draft } from './draft.ts';
 import { orderInSequence, orderPhases, type Phase } from './phases.ts';
 
 /** A draft with its place in a Markdown document. */
 export interface Placed {
   readonly draft: Draft;
-  /** Line of the heading above it. */
+  /** The line of the heading above it. */
   readonly section: number;
   /** Whether it is an item of a numbered list. */
   readonly isNumbered: boolean;
@@ -32,9 +36,9 @@ export function isSubNumber(title: string, parentTitle: string): boolean {
 
 export interface Layout {
   readonly isChecklist: boolean;
-  /** By line. */
+  /** The phase of each line that belongs to one. */
   readonly phases: ReadonlyMap<number, Phase>;
-  /** False if the user has chosen the order. */
+  /** False if the user has chosen the order with `--read-as`. */
   readonly setsOrder: boolean;
 }
 
@@ -74,7 +78,10 @@ export function applyNumbering(
   return drafts;
 }
 
-/** Each task waits for those before it. Neighbours under one heading that are marked `[P]` do not wait for each other. Returns a note. */
+/**
+ * Makes each task wait for those before it, except that neighbours marked `[P]` under one heading run in parallel. Returns a note
+ * for the user.
+ */
 function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
   const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(titleOf(draft))).map(({ section }) => section));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
@@ -118,10 +125,11 @@ function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: 
       String(parent.fields.text)
         .replace(/^.*Requirements:.*$/gm, '')
         .trim() !== '';
-    if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue; // stays a task, after its sub-tasks
+    // It has checks, so it stays a task and runs after its sub-tasks.
+    if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue;
     parent.hasOwnWork = false;
     if (!hasOwnSteps && own.some((child) => child.fields.given !== false)) continue;
-    // Its own steps come first: the sub-tasks, mostly tests, build on them.
+    // Run the parent's own steps first, because the sub-tasks, mostly tests, build on them.
     for (const child of own) child.parent = parent.parent;
     parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${own.map(titleOf).join('; ')}`.trim();
     children.delete(parent);

@@ -1,6 +1,7 @@
 /**
- * The block structure of a Markdown text, from the CommonMark reference parser. Blocks point at source lines, so task text stays
- * as it was written. Where CommonMark would hide a checklist (indented too far, directly below an HTML tag), it is recovered.
+ * Parses the block structure of a Markdown task list with the CommonMark reference parser. Blocks refer to source lines, so task
+ * text stays as it was written. A checklist that CommonMark would hide, because it is indented too far or directly follows an
+ * HTML tag, is recovered.
  */
 import { type Node, Parser } from 'commonmark';
 import { DEPTH_MAX, type Diagnostics, NESTING_MAX, RECORDS_MAX } from './draft.ts';
@@ -10,32 +11,32 @@ export interface Block {
   /** First and last line, from 1. */
   readonly line: number;
   end: number;
-  /** Of a heading or an item: its first line without the marker. */
+  /** For a heading or an item: its first line without the marker. */
   readonly title: string;
-  /** Of a heading. */
+  /** The heading level, or 0 for other blocks. */
   readonly level: number;
-  /** Of an item in a numbered list, as written. */
+  /** For an item of a numbered list: its number as written. */
   readonly number: string | null;
-  /** Of an item: what follows its first line. */
+  /** For an item: the blocks after its first line. */
   readonly children: Block[];
 }
 
 export interface Outline {
-  /** Without front matter and comments; line numbers are those of the file. */
+  /** The lines with front matter and comments blanked, so that line numbers match the file. */
   readonly lines: readonly string[];
   readonly blocks: readonly Block[];
   /** Numbers of the lines in fenced code. */
   readonly code: ReadonlySet<number>;
-  /** The YAML between the `---` lines at the start, on the lines that it has in the file; '' if there is none. */
+  /** The YAML between the leading `---` lines, with its line numbers preserved, or '' if there is none. */
   readonly frontMatter: string;
 }
 
 const LINES_MAX = 2 * RECORDS_MAX;
 const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
 const ITEM_START = /^[ \t]*(?=(?:[-*+]|\d{1,9}[.)])[ \t])/;
-/** The parser's time grows with the square of the nesting depth. */
+/** Matches a line with too many nested markers. The parser's time is quadratic in the nesting depth. */
 const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
-/** Without the tab, and without the joiner and tags of emoji. */
+/** Control and format characters, except for the tab and the joiner and tag characters of emoji. */
 const INVISIBLE = /(?!\t|\u200d|[\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
@@ -57,7 +58,7 @@ export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
   return { lines, blocks: parse(lines, 0, 0), code, frontMatter };
 }
 
-/** The first line that is nested too deeply, by its markers or below ever less indented lines; 0 if none is. */
+/** Returns the number of the first line that is nested too deeply, by markers or by indentation, or 0 if there is none. */
 export function deepLine(lines: readonly string[], indentation: RegExp): number {
   const indents: number[] = [];
   const isDeep = (line: string): boolean => {
@@ -73,7 +74,7 @@ export function indentOf(line: string): number {
   return /^[ \t]*/.exec(line)![0].replaceAll('\t', '    ').length;
 }
 
-/** The lines as one text, without the indentation that they share. */
+/** Joins lines and removes their common indentation. */
 export function outdent(lines: readonly string[]): string {
   const depth = lines.reduce((least, line) => (line.trim() === '' ? least : Math.min(least, line.search(/\S/))), Infinity);
   return lines
@@ -82,7 +83,7 @@ export function outdent(lines: readonly string[]): string {
     .trim();
 }
 
-/** In `body`, the lines of the front matter are blank. */
+/** Splits off the front matter. Its lines are blank in `body`, which preserves line numbers. */
 export function splitFrontMatter(text: string): { frontMatter: string; body: string } {
   const start = /^\n{0,8}---[ \t]*\n(?=(?:#.*\n|\n){0,8}[\w-]+:)/.exec(text)?.[0].length ?? 0;
   const end = start > 0 ? text.indexOf('\n---', start) : -1;
@@ -102,12 +103,15 @@ function documentOf(lines: readonly string[]): Node {
   return Object.assign(new Parser(), { processInlines: () => {} }).parse(lines.join('\n'));
 }
 
-/** A plan that quotes a Markdown file often nests fences of one length, which CommonMark would end at the first inner one. */
+/**
+ * Lengthens a code fence that contains fences of the same length. Plans that quote a Markdown file often do this, and CommonMark
+ * would end the block at the first inner fence.
+ */
 function lengthenOuterFences(lines: string[]): void {
   let [start, depth, isNested] = [0, 0, false];
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
-  let longer = ''; // a fence that is long enough already
+  let longer = ''; // the open fence that is already long enough, if any
   lines.forEach((line, i) => {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
     if (long !== undefined && depth === 0) longer = longer === '' ? long : long.startsWith(longer) ? '' : longer;
@@ -133,7 +137,7 @@ function fencedLines(lines: readonly string[]): Set<number> {
   return found;
 }
 
-/** Also removes a comment that starts after text and spans list items, which CommonMark does not take for one. */
+/** Removes HTML comments, including one that starts after text and spans list items, which CommonMark does not recognise. */
 function withoutComments(lines: readonly string[], code: ReadonlySet<number>, diagnostics: Diagnostics): string[] {
   const lastClose = lines.findLastIndex((line) => line.includes('-->'));
   let isOpen = false;
@@ -150,12 +154,12 @@ function withoutComments(lines: readonly string[], code: ReadonlySet<number>, di
   });
 }
 
-/** A control or zero-width character before or within a marker would hide it, and join the line to the task above. */
+/** Removes invisible characters around a list marker. They would hide the marker and join the line to the task above. */
 function withVisibleStart(line: string): string {
   return line.replace(/^(?:[^\p{L}]|[xX](?=\P{L})){1,200}/u, (start) => start.replace(INVISIBLE, ''));
 }
 
-/** Bullets from word processors, `-[ ]`, a box without a bullet, and no-break spaces. */
+/** Normalizes list markers: bullets from word processors, `-[ ]`, a checkbox without a bullet, and no-break spaces. */
 function withStandardMarker(line: string): string {
   return line
     .replace(/^#{1,6}\s.*/, (heading) => heading.replaceAll('\u00a0', ' '))
@@ -165,7 +169,7 @@ function withStandardMarker(line: string): string {
     .replace(/^([ \t]*)[-*+]?(?=\[[ xX]\][ \t])/, '$1- ');
 }
 
-/** `offset`: how many lines of the file come before `lines`. */
+/** Parses lines into blocks. `offset` is the number of lines of the file before `lines`. */
 function parse(lines: readonly string[], offset: number, startDepth: number): Block[] {
   const block = (kind: Block['kind'], from: number, to: number, more: Partial<Block> = {}): Block => {
     let end = to;
@@ -191,7 +195,7 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
     if (node.type === 'code_block' && node.info !== null) return [block('code', from, to)];
     const first = lines[from - 1]!.slice(column - 1);
     if (node.type === 'heading') {
-      // Of several lines above `---`, only the last is taken for the heading.
+      // If several lines precede a `---` underline, only the last is the heading.
       const title = from === to ? first.replace(/^#+/, '').replace(/ #+ ?$/, '') : lines[to - 2]!;
       const start = Math.max(from, to - 1);
       return [...text(from, start - 1, depth), block('heading', start, to, { title: title.trim(), level: node.level })];
@@ -206,7 +210,7 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
     return [block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children })];
   };
 
-  // People indent by two blanks below `1.`, where CommonMark wants three.
+  // Nest blocks by indentation, because people often indent by two spaces below `1.`, where CommonMark requires three.
   const blocks: Block[] = [];
   for (const next of childrenOf(documentOf(lines)).flatMap((node) => convert(node, startDepth))) {
     const last = blocks.at(-1);

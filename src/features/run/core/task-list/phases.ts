@@ -1,9 +1,12 @@
-/** The order that phases set: a task under "Phase 2" waits for those under "Phase 1". */
+/**
+ * Orders the tasks of a list by its phases: a task under "Phase 2" waits for those under "Phase 1". A draft's `after` lists the
+ * tasks that it waits for, and `given: false` marks an optional task, for which nothing waits.
+ */
 import { type Diagnostics, type Draft, NEEDS_MAX } from './draft.ts';
 import { marksOf } from './markers.ts';
 import type { Block } from './outline.ts';
 
-/** `Phase 2.1` is [2, 1], and so is `Week 1` within `Phase 2`. */
+/** A phase number. `Phase 2.1` is [2, 1], and so is `Week 1` within `Phase 2`. */
 export type Phase = readonly number[];
 
 const NUMBER_WORDS = 'zero one two three four five six seven eight nine ten'.split(' ');
@@ -12,10 +15,10 @@ const PHASE = new RegExp(
   String.raw`^[^\p{L}]{0,12}(?:(?:phase|fase|stage|milestone|sprint|wave|iteration|week|阶段)[ #-]{0,2}(?:(\d{1,4}(?:\.\d{1,3}){0,3})([a-z])?|(?<=[ #-])(${[...NUMBER_WORDS, ...ROMAN].join('|')}|[a-h]))(?![\p{L}\d])|第 ?(\d{1,3}|[一二三四五六七八九十]) ?阶段)`,
   'iu',
 );
-/** In a sentence or a task title, "Phase 2" names a phase only if it stands apart. */
+/** In a sentence or a task title, "Phase 2" names a phase only if punctuation or the end of the line follows. */
 const SEPARATED = /^[*_]{0,2}\s{0,3}(?:$|[:：.(–—-])/;
 
-/** The phase that a heading or label names, or null. */
+/** Returns the phase that a heading or label names, or null. */
 export function phaseIn(title: string, mustStandApart = false): Phase | null {
   const found = PHASE.exec(title);
   if (found === null || (mustStandApart && !SEPARATED.test(title.slice(found[0].length)))) return null;
@@ -24,11 +27,11 @@ export function phaseIn(title: string, mustStandApart = false): Phase | null {
   if (digits !== undefined) return [...digits.split('.').map(Number), ...(suffix === undefined ? [] : [letter(suffix)])];
   if (chinese !== undefined) return [Number(chinese) || '一二三四五六七八九十'.indexOf(chinese) + 1];
   if (NUMBER_WORDS.includes(word!.toLowerCase())) return [NUMBER_WORDS.indexOf(word!.toLowerCase())];
-  if (word !== word!.toUpperCase()) return null; // "Stage a release"
+  if (word !== word!.toUpperCase()) return null; // a lower-case letter is a word, as in "Stage a release"
   return [ROMAN.indexOf(word) + 1 || letter(word)];
 }
 
-/** The phase of each line that is in one, from headings, from labels above a list, and from parent bullets. */
+/** Maps each line that is in a phase to that phase, as set by headings, labels above a list, and parent bullets. */
 export function phasesByLine(blocks: readonly Block[], lines: readonly string[]): Map<number, Phase> {
   const phases = new Map<number, Phase>();
   const mark = (block: Block, above: Phase): void => {
@@ -52,7 +55,7 @@ export function phasesByLine(blocks: readonly Block[], lines: readonly string[])
   return phases;
 }
 
-/** Phases run in the order of their numbers, wherever they stand in the file. Returns whether they set any order. */
+/** Makes phases run in numeric order, regardless of their position in the file. Returns whether they imposed any order. */
 export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number, Phase>, diagnostics: Diagnostics): boolean {
   const runs = runnable(drafts);
   const groups = [...groupBy(runs, ({ line }) => phases.get(line)?.join('.') ?? '')];
@@ -87,7 +90,7 @@ function groupBy<Key>(drafts: readonly Draft[], keyOf: (draft: Draft) => Key): M
   return groups;
 }
 
-/** Each task waits for the one above it. */
+/** Makes each task wait for the one above it. */
 export function orderInSequence(drafts: readonly Draft[]): void {
   const runs = runnable(drafts);
   const subtasks = groupBy(runs, ({ parent }) => parent);
@@ -103,7 +106,7 @@ export function orderInSequence(drafts: readonly Draft[]): void {
   for (const draft of runs) place(draft);
 }
 
-/** Without those that are finished or only group their sub-tasks. */
+/** Returns the drafts that become tasks, excluding those that are finished or only group their sub-tasks. */
 function runnable(drafts: readonly Draft[]): Draft[] {
   const parents = new Set(drafts.map(({ parent }) => parent));
   return drafts.filter((draft) => draft.state === 'open' && (draft.hasOwnWork || !parents.has(draft)));

@@ -1,4 +1,7 @@
-/** Documents whose tasks are headings or plain lines. Both are rewritten as list items, so that one reader handles every form. */
+/**
+ * Handles Markdown documents whose tasks are headings or plain lines. Both are converted to list items, so that one reader
+ * handles every form.
+ */
 import { type Diagnostics, EXAMPLE } from './draft.ts';
 import { hasOpenAttributes } from './attributes.ts';
 import { hasAttributes, WRAP_COLUMN_MIN } from './entry.ts';
@@ -7,7 +10,10 @@ import { type Block, indentOf, type Outline } from './outline.ts';
 
 const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
 
-/** The blocks with each task heading and its section as one item, or null when the headings are not the tasks. */
+/**
+ * Returns the blocks with each task heading and its section merged into one item, or null if the headings are not the tasks.
+ * `isForced` is set by `--read-as headings`.
+ */
 export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
   const marked = headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || marksOf(title).box !== null);
@@ -45,24 +51,24 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
         'headings are read as tasks, with their sections as text; write `- [ ]` items or use --read-as bullets to override this',
       );
   }
-  // Beside task headings a list is never a task.
+  // When headings are the tasks, treat any remaining list as text.
   return result.map((block) => (block.kind === 'item' && block.level === 0 ? { ...block, kind: 'text' } : block));
 }
 
-/** The highest level with several headings, unless those only group the headings below them. */
+/** Returns the highest level that has several headings, skipping levels whose headings only group those below them. */
 function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
   const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
   const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
   for (let level = 1; level <= 6; level++) {
     const below = at(level + 1).map(({ title }) => title.toLowerCase());
-    const isTemplate = new Set(below).size < below.length; // "Description" and "Steps" in every task
+    const isTemplate = new Set(below).size < below.length; // repeated subheadings, such as "Description" in every task
     const onlyGroups = !isTemplate && at(level).every((heading) => (next.get(heading)?.level ?? 0) > level);
     if (at(level).length > 1 && !onlyGroups) return level;
   }
   return named.at(-1)?.level ?? 0;
 }
 
-/** Whether the lines of a document that has both lines and lists seem to be its tasks, `perhaps` are, or only introduce the lists. */
+/** For a document with both plain lines and lists, guesses whether the lines are the tasks or only introduce the lists. */
 export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | 'no' {
   const items = blocks.filter(({ kind }) => kind === 'item');
   const plain = blocks.flatMap(({ kind, line, end }) => {
@@ -83,13 +89,13 @@ export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | '
   return !hasTaskList && (words * 2 > items.length || bare > Math.max(2, items.length)) ? 'yes' : 'perhaps';
 }
 
-/** Several short lines that are not sentences. */
+/** Whether a section consists of several lines that are not sentences. */
 function isLineList(section: readonly Block[], lines: readonly string[]): boolean {
   const own = section.flatMap((block) => lines.slice(block.line - 1, block.end));
   return own.length > 1 && section.every((block) => block.kind === 'text') && own.every((line) => !/[.:]\s*$/.test(line));
 }
 
-/** The blocks with every line of text as an item. Indented lines, lists and code belong to the line above. */
+/** Returns the blocks with every line of text as an item. Indented lines, lists and code belong to the line above. */
 export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
   const result: Block[] = [];
   let lastBullet: Block | undefined;

@@ -1,6 +1,12 @@
-/** What the fields of Skein's own format and of trackers (GitHub, Jira, Linear, GitLab, Beads, Task Master) are called. */
+/**
+ * Maps the field names of Skein's own task format and of trackers (GitHub, Jira, Linear, GitLab, Beads, Task Master) to their
+ * meanings.
+ */
 
-/** By meaning, in order of precedence, as `normalised` spells them. */
+/**
+ * The field names for each meaning, in order of precedence and spelled as `normalised` returns them. `own` lists Skein's
+ * attributes.
+ */
 const NAMES = {
   id: 'issuekey workitemkey key identifier number iid id issueid taskid workitemid issuenumber uuid',
   title: 'title summary name subject task taskname tasktitle issuetitle cardname content',
@@ -26,7 +32,7 @@ const MEANINGS = new Map(
   ),
 );
 
-/** `Issue key`, `issue_key` and `issueKey` are one name. */
+/** Normalizes a field name, so that `Issue key`, `issue_key` and `issueKey` are the same. */
 export function normalised(name: string): string {
   return name.trim() === '#' ? 'number' : name.toLowerCase().replace(/[^\p{L}\d]+/gu, '');
 }
