@@ -1,4 +1,4 @@
-/** What the activity names of the room `work` mean on this machine: the room's own rules put together with git, checks and processes. */
+/** Maps the activity names of a run's actor to their implementations on this machine, which use git, checks and processes. */
 import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
 import { agentActivity, discardActivity, landActivity } from './adapters/index.ts';
@@ -25,7 +25,9 @@ import { agentScopes } from './core/held.ts';
 
 export type { WorkTable };
 
-/** The thread for this assembly's pure functions; their module has this file's own extension. */
+/**
+ * Creates the worker thread for the CPU-heavy functions in pure-functions.ts. That module has this file's extension, .ts or .js.
+ */
 export function pureThread(): PureThread {
   return new PureThread(new URL(`./pure-functions${extname(import.meta.url)}`, import.meta.url));
 }
@@ -37,7 +39,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
-  // Checked where the agent runs, because a remote worker passes secrets of its own.
+  // Check for secrets where the agent runs, because a remote worker has secrets of its own.
   const memory: WorkTableOptions['askMemory'] =
     askMemory &&
     (async (payload, request) =>
@@ -61,7 +63,10 @@ export function workTable(options: WorkTableOptions): WorkTable {
     onFinding: (probe, finding) => say({ kind: 'finding', probe, finding }),
     onProgress: (probe, done, of) => say({ kind: 'progress', probe, done, of }),
   });
-  /** What programs of goals must see though it may lie in /tmp: their own code, what probes left, the services' sockets. */
+  /**
+   * Sandboxes a program, and exposes what a goal's programs need even if it is in /tmp: their code, the output of probes, and
+   * service sockets.
+   */
   const withGoals = (
     label: string,
     at: { run: string; repository: string },
@@ -83,7 +88,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
       mergingBaseline(places, derived.baseline)(payload, named('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
-      pure.start(); // what the agent leaves will be screened
+      pure.start(); // warm up the thread that will screen the agent's diff
       const scoped = within(agentScopes(payload.agent), io);
       const confined = withGoals(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv);
       return usingCheckout(payload.workspace, () => agent(payload, confined));
@@ -105,7 +110,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
 }
 
-/** What it starts ends with a halt of one of these. */
+/** Wraps `io` so that a halt of any of these scopes ends the processes that it starts. */
 function within(scopes: readonly string[], io: ActivityIo): ActivityIo {
   return { ...io, exec: (argv, options) => io.exec(argv, { ...options, scopes }) };
 }

@@ -1,4 +1,4 @@
-/** What the activities of a run are given when the run starts or resumes. */
+/** The dependencies that a run's activities receive when the run starts or resumes. */
 import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
 import type { AskMemory } from './adapters/agents/needs.ts';
@@ -6,6 +6,7 @@ import type { Meter } from './adapters/index.ts';
 import type { Services } from './io/index.ts';
 import type { RunNews } from './types.ts';
 
+/** The implementation of each activity, by name. */
 export type WorkTable = {
   readonly [N in keyof work.WorkActivities]: ActivityFunction<work.WorkActivities[N][0], work.WorkActivities[N][1]>;
 };
@@ -14,18 +15,21 @@ export type WorkTable = {
 export type OnUsage = (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
 
 export interface WorkTableOptions {
+  /** The paths of the repository's state directory. */
   readonly places: Places;
   readonly passEnv: readonly string[];
+  /** The worker thread for screening. */
   readonly pure: PureThread;
-  /** The run's services; asked for only once the warden is there. */
+  /** Returns the long-running services of the run's goals. Call it only once the process supervisor is connected. */
   readonly services: () => Services;
+  /** Reports progress and findings to listeners. */
   readonly say: (news: RunNews) => void;
-  /** What agents may use and have used; without it only time and output are limited. */
+  /** Tracks the agents' limits and usage. Without it, only time and output are limited. */
   readonly meter?: Meter;
   readonly access?: work.Access | undefined;
   /** Every agent of the run, the reviewer included. */
   readonly agents?: readonly work.AgentSpec[];
   readonly onUsage?: OnUsage;
-  /** Without it, agents have no memory. */
+  /** Answers an agent's requests to the shared memory. Without it, agents have no memory tools. */
   readonly askMemory?: AskMemory;
 }

@@ -1,4 +1,7 @@
-/** The task of a fleet that a run belongs to. Such a run is never pruned, and `skein explain` names the messages that called it. */
+/**
+ * Records in `caller.json` which task of a fleet started a run. Such a run is never pruned, and `skein explain` names the
+ * messages that called it.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
@@ -7,15 +10,15 @@ import type { Places } from '../../runtime/embedded/places.ts';
 export interface RunCaller {
   readonly agent: string;
   readonly task: string;
-  /** Identifies the task until it is forgotten. */
+  /** Identifies the fleet's task for as long as the fleet stores it. */
   readonly conversation: string;
-  /** Identifies this run on every machine. */
+  /** Identifies this run across machines. */
   readonly id: string;
-  /** The id of the cluster that the fleet runs in. Its nodes remove the run once the task no longer has it. */
+  /** The id of the fleet's cluster, whose nodes remove the run once the task no longer refers to it. */
   readonly cluster?: string;
-  /** In a cluster: the least that the fleet has counted for this run, in millionths of a USD. */
+  /** In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD. */
   readonly counted?: number;
-  /** The branch of the remote that its work was pushed to. */
+  /** The remote branch that the run's work was pushed to. */
   readonly branch?: string;
   readonly calls?: readonly { readonly message: string; readonly at: number }[];
 }

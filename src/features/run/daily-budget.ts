@@ -1,7 +1,7 @@
 /**
- * Money that the runs of a repository may use within 24 hours, all together. Who starts takes his share first, in one step with
- * whoever starts at the same time; what he leaves is free again when he ends, and what he spent a day later. A run that was dropped
- * still counts.
+ * The daily budget: what all runs of a repository may spend together within 24 hours. A run reserves its share when it starts, by
+ * compare-and-swap, so concurrent runs cannot overspend. The unused part is released when the run ends, and the spent part 24
+ * hours later. The spending of a deleted run still counts.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -16,35 +16,40 @@ import type { Outcome } from '../../platform/types.ts';
 import type { RunView } from './types.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-const STARTING_MS = 10 * 60_000; // from a run's number to its first record: longer ago, it never began
+const STARTING_MS = 10 * 60_000; // a reservation expires if its run has written no record after this long
 const KEY = 'day';
 
-/** In millionths. */
+/** A run's use of the budget, in micro-USD. */
 interface Used {
   readonly spent: number;
-  /** May still be used; 0 when it is over. */
+  /** The amount that is reserved but not spent yet, which is 0 once the run has ended. */
   readonly open: number;
+  /** The time of the oldest spending that still counts. */
   readonly at: Millis;
-  /** `open` is for the sitting after so many, of which the run's records say nothing yet. */
+  /**
+   * Set while `open` is reserved for a session that the run's records do not show yet. `sittings` is the number of sessions
+   * before it, and `by` the reserving process.
+   */
   readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
 }
+/** The stored state: budget use by run. */
 type Book = Readonly<Record<string, Used>>;
 
 export interface MoneyOfDay {
   readonly path: string;
-  /** Every run that has records. */
+  /** Lists every run that has records. */
   readonly runs: () => Promise<readonly { readonly run: string; readonly view: RunView; readonly isLive: boolean }[]>;
 }
 
 export interface Wanted {
   readonly run: string;
-  /** All that is left for null. */
+  /** The amount to reserve, or null for all that is left. */
   readonly amount: number | null;
-  /** Less would start nothing. */
+  /** The smallest useful amount. With less, no attempt could start. */
   readonly least: number;
 }
 
-/** Answers how much the run may use from now on, or that too little is left. */
+/** Reserves a share of the daily budget `max` and returns it, or returns a refusal if too little is left. */
 export async function shareOfDay(
   { path, runs }: MoneyOfDay,
   { run, amount, least }: Wanted,
@@ -93,7 +98,10 @@ export async function shareOfDay(
   });
 }
 
-/** Before the records of a run are removed. Its number may be given again, and all of it counts for a day after its last activity. */
+/**
+ * Preserves a run's spending before its records are deleted. It is stored under a new name, because the run's number may be
+ * reused, and counts for 24 hours after the run's last activity.
+ */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = usedBy(view, false, Date.now());
   if (used.spent === 0) return;
@@ -104,7 +112,10 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
   });
 }
 
-/** For work that has no run records. What is `open` has an entry of its own, which expires soon if the process is killed. */
+/**
+ * Records spending for work that has no run records. The reservation `open` gets its own entry, which expires soon if the process
+ * is killed.
+ */
 export async function recordUnrecorded(path: string, name: string, spent: number, open: number): Promise<void> {
   await withBook(path, (book) => {
     const at = Date.now();
@@ -121,7 +132,7 @@ export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
   const { run, tasks } = view;
   const since = now - DAY_MS;
   const paid = tasks.flatMap(({ attempts }) => attempts).filter(({ cost }) => cost !== null && cost > 0);
-  // What no ended attempt accounts for (reviews, queued changes, agents at work) counts from the run's last activity.
+  // Spending outside finished attempts (reviews, queued changes, running agents) is dated at the run's last activity.
   const dated = paid.flatMap(({ cost, endedAt }) => (endedAt === null ? [] : [{ cost: cost!, at: endedAt }]));
   const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
   const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
@@ -135,13 +146,19 @@ export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
   };
 }
 
-/** With what running agents have reported, which the run is charged only when they end or it is resumed after a crash. */
+/**
+ * Returns a run's total cost, including what running agents have reported. The run's record includes that only once they end, or
+ * after a crash is resumed.
+ */
 export function spentBy({ run, tasks }: RunView): number {
   const running = tasks.filter(({ state }) => state === 'working' || state === 'vetting');
   return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
 }
 
-/** A run that was killed has no end: it cannot have worked beyond its time limit, or long after its last recorded attempt. */
+/**
+ * Estimates when a run was last active. A killed run has no end time, but cannot have worked past its deadline or long after its
+ * last recorded attempt.
+ */
 function lastActive({ run, tasks }: RunView, now: Millis): Millis {
   if (run.endedAt !== null) return run.endedAt;
   const { limits, agents } = run.spec;
@@ -152,14 +169,17 @@ function lastActive({ run, tasks }: RunView, now: Millis): Millis {
   return Math.min(now, recorded + Math.max(0, ...agents.map(({ timeout }) => timeout)));
 }
 
-/** Nobody waits for money who needs none. */
+/** Whether all agents are declared free, so that the run needs no budget. */
 export function isFree(agents: readonly Pick<work.AgentSpec, 'attemptPrice'>[]): boolean {
   return agents.every(({ attemptPrice }) => attemptPrice === 0);
 }
 
 const usd = (micros: number): string => `${(micros / 1e6).toFixed(2)} USD`;
 
-/** Tries again when somebody else was first. */
+/**
+ * Updates the stored state by compare-and-swap, and retries if another process changed it first. `change` returns the new state,
+ * or null to leave it, and a result.
+ */
 async function withBook<T>(
   path: string,
   change: (book: Book) => readonly [Book | null, T] | Promise<readonly [Book | null, T]>,

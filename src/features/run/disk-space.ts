@@ -1,14 +1,14 @@
-/** How much room there is where a run keeps things, and whether it is enough to begin one. */
+/** Measures disk space where a run stores its data, and checks that there is enough to start one. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cloneHome } from '../../runtime/embedded/places.ts';
 import type { Problem } from '../../platform/types.ts';
 
-const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones, outputs and a person's own work share the disk
-const FREE_INODES_MIN = 50_000; // a handful of clones of a large repository
-const FILES_COUNTED_MAX = 200_000; // `status` stays quick; beyond it the size reads as unknown
+const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones and outputs share the disk with the user's own work
+const FREE_INODES_MIN = 50_000; // enough for a few clones of a large repository
+const FILES_COUNTED_MAX = 200_000; // keeps `skein status` fast; a larger directory has an unknown size
 
-/** Null: a run may begin. */
+/** Returns a problem if there is too little disk space to start a run, and otherwise null. */
 export async function roomOnDisk(repository: string): Promise<Problem | null> {
   for (const directory of [repository, await nearest(cloneHome())]) {
     const fs = await statfs(directory);
@@ -21,20 +21,20 @@ export async function roomOnDisk(repository: string): Promise<Problem | null> {
         details: [],
         next,
       };
-    // Some file systems count no inodes and answer 0 of 0.
+    // Some file systems do not count inodes, and report 0 of 0.
     if (fs.files > 0 && fs.ffree < FREE_INODES_MIN)
       return { kind: 'missing', what: `only ${fs.ffree} inodes are free at ${directory}`, details: [], next };
   }
   return null;
 }
 
-/** Bytes that are free where this directory is or would be. */
+/** Returns the free bytes on the file system where this directory is or would be created. */
 export async function freeAt(directory: string): Promise<number> {
   const fs = await statfs(await nearest(directory));
   return fs.bavail * fs.bsize;
 }
 
-/** Bytes under a directory; null when there is too much to count or it cannot be read. */
+/** Returns the total bytes under a directory, or null if it has too many files or cannot be read. */
 export async function sizeOf(directory: string): Promise<number | null> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch((error: NodeJS.ErrnoException) =>
     error.code === 'ENOENT' ? [] : null,

@@ -1,8 +1,8 @@
-/** The measures of a run that its records hold. */
+/** The Prometheus metrics of a run that can be computed from its stored records. */
 import type { work } from '../../core/contracts/index.ts';
 import type { RunView } from './types.ts';
 
-/** What anybody can recompute from the records of a run. */
+/** Yields the name and value of each metric. */
 export function* gaugesOf({ run, tasks }: RunView): Generator<readonly [name: string, value: number]> {
   const states = new Map<work.TaskState, number>();
   for (const { state } of tasks) states.set(state, (states.get(state) ?? 0) + 1);

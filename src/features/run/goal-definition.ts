@@ -1,4 +1,7 @@
-/** Validates a goal and its plan, both of which may come from user code, and fills in the defaults. */
+/**
+ * Validates a goal (a module that finds work for a run) and its plan, both of which may come from user code, and fills in the
+ * defaults.
+ */
 import { InvalidOptionError } from '../../core/kernel/errors.ts';
 import { inspect } from 'node:util';
 import { work } from '../../core/contracts/index.ts';
@@ -27,7 +30,10 @@ export function defineGoal(definition: GoalDefinition): Goal {
   return goalFrom(definition);
 }
 
-/** Like `defineGoal`, for a value of unknown shape. It also accepts a `Goal`, with `says` and `unasked`. */
+/**
+ * Like `defineGoal`, for a value of unknown shape. It also accepts a `Goal`, which has `says` for `description` and `unasked` for
+ * `runByDefault`.
+ */
 export function goalFrom(value: unknown): Goal {
   if (!isObject(value))
     throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
@@ -125,7 +131,7 @@ export function isObject(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The message of whatever user code threw. */
+/** Returns the message of any value that user code threw. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : shown(error);
 }

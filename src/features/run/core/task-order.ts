@@ -1,7 +1,10 @@
 /** Orders tasks for scheduling. */
 import type { work } from '../../../core/contracts/index.ts';
 
-/** In the given order, but no task before one that it needs. Needs outside the list are ignored, and the list has no cycle. */
+/**
+ * Sorts tasks so that each follows its dependencies, and otherwise keeps their order. Dependencies outside the list are ignored.
+ * The list must have no cycle.
+ */
 export function inOrderOfNeeds(tasks: readonly work.TaskSpec[]): work.TaskSpec[] {
   const ordered: work.TaskSpec[] = [];
   const unplaced = new Set(tasks.map(({ id }) => id));

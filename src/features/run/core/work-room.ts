@@ -1,10 +1,14 @@
 /**
- * The `work` actor takes one run from its baseline to its last landed commit. It makes every decision and does no I/O: activities do
- * the work. This file routes each input to the part in `room/` that handles it; the parts share one `RunState`.
+ * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every decision and does no I/O,
+ * which activities perform. This file routes each input to the part of the actor that handles it, and the parts share one
+ * `RunState`.
  *
  *   task:  waiting ─▶ ready ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ landed
- *                       ▲          (clone)    (agent)    (diff)  (judge, affected tests) │  rejected: the same agent with its diff and the
- *                       └────────────────────────────────────────────────────────────────┘  error, then a fresh agent with both, then open
+ *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
+ *                       └────────────────────── rejected ───────────────────────┘
+ *
+ * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
+ * it is given up, which is the state `open`.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { assert, unreachable } from '../../../core/kernel/index.ts';
@@ -178,10 +182,11 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     }
   }
 
-  /** Starts everything that may start now, and notices when there is nothing left. Called after every input. */
+  /** Starts everything that may start now, and ends the run if nothing is left. Called after every input. */
   #advance(): void {
     const run = this.#state.run;
-    if (run === null || !isActive(run) || run.baseline === null) return; // the baseline's outcome comes first, also for a stop
+    // Even a stop must wait for the outcome of the baseline checks.
+    if (run === null || !isActive(run) || run.baseline === null) return;
     this.#baselines.startIfDue();
     this.#replies.advance();
     if (!isRemeasuring(run)) this.#landing.advance();

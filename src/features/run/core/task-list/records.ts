@@ -1,4 +1,7 @@
-/** Tasks given as records with named fields: objects in YAML and JSON, and the rows of a table. */
+/**
+ * Reads tasks that are given as records with named fields: objects in YAML and JSON, and the rows of a table. It understands the
+ * exports of issue trackers such as Jira, Beads and Task Master, and turns each record into a draft task.
+ */
 import { mentionsAttribute } from './attributes.ts';
 import {
   ATTRIBUTES,
@@ -20,11 +23,11 @@ import { referencesIn } from './references.ts';
 import { resembles, suggestion } from './spelling.ts';
 import { stateNamed } from './status.ts';
 
-/** A name may repeat: Jira writes one column for each link. */
+/** A field of a record. Names may repeat, because Jira writes one column for each link. */
 export type Field = readonly [name: string, value: unknown];
 
 const KEYS: readonly string[] = [...ATTRIBUTES, 'title', 'text', 'given'];
-/** A misspelling of one of these is refused, where another unknown field only gets a note. */
+/** A misspelling of one of these keys is an error. Any other unknown field only gets a note. */
 const GUARDED: readonly string[] = [
   'title',
   'needs',
@@ -44,11 +47,11 @@ export class RecordReader {
   readonly #diagnostics: Diagnostics;
   readonly #drafts: Draft[] = [];
   readonly #unused = new Set<string>();
-  /** Sub-task and parent; one of the two is still a name. */
+  /** Pairs of a sub-task and its parent. Either may still be an unresolved name. */
   readonly #links: (readonly [Draft | string, Draft | string])[] = [];
   readonly #epics = new Set<Draft>();
 
-  /** For a list of sub-tasks, the lines of its entries. */
+  /** Maps each array of sub-tasks to the lines of its entries. */
   readonly #entryLines: ReadonlyMap<unknown, readonly number[]>;
   #open = 0;
 
@@ -57,12 +60,12 @@ export class RecordReader {
     this.#entryLines = entryLines;
   }
 
-  /** Whether the list will be refused for its length, so that reading on would only take time. */
+  /** Whether the list has too many open tasks and will be rejected, so that reading further is pointless. */
   get isFull(): boolean {
     return this.#open > TASKS_MAX;
   }
 
-  /** Returns null for a value that is no task. */
+  /** Adds a string or object as a task. Returns null if the value is not a task or the list is full. */
   addValue(value: unknown, line: number): Draft | null {
     if (this.isFull) return null;
     if (typeof value === 'string') return this.#add(readMessage(value.trim(), line, this.#diagnostics));
@@ -107,7 +110,7 @@ export class RecordReader {
     if (parent !== null) this.#links.push([draft, parent]);
 
     const prose = [fields.title, fields.text].filter((value) => typeof value === 'string').join('\n');
-    // Anyone can open an issue, so its text must not be able to add a command or waive a review.
+    // Anyone can open an issue, so attributes in its text are not applied: they could add a command or waive a review.
     if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
       this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
     if (texts.some(([name]) => name !== 'text') || of('id').some(([name]) => name !== 'id'))
@@ -116,7 +119,7 @@ export class RecordReader {
     return draft;
   }
 
-  /** Names a field or column that is not used. */
+  /** Records the name of an unused field or column, for the final note. */
   skip(name: string): void {
     this.#unused.add(clip(name));
   }
@@ -163,7 +166,7 @@ export class RecordReader {
     if (parent.state === 'open') child.parent = parent;
   }
 
-  /** Fields that have a value, by meaning and in order of precedence. */
+  /** Groups the non-empty fields by meaning, in order of precedence. */
   #byMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
     const all = new Map<Meaning, Field[]>();
     for (const field of given.toSorted(([a], [b]) => (meaningOf(a)?.rank ?? 0) - (meaningOf(b)?.rank ?? 0))) {
@@ -179,7 +182,7 @@ export class RecordReader {
     return all;
   }
 
-  /** Beads gives every relation in `dependencies`, with a type. */
+  /** Adds dependencies. Beads lists every kind of relation under `dependencies`, each with a type. */
   #addDependencies(draft: Draft, value: unknown): void {
     for (const one of listOf(value)) {
       const type = isRecord(one) ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null)) : null;
@@ -193,7 +196,7 @@ export class RecordReader {
 
   #addSubtasks(parent: Draft, name: string, value: unknown, depth: number): void {
     if (depth >= DEPTH_MAX) return this.#diagnostics.problem(parent.line, 'sub-tasks are nested too deeply', 'flatten them');
-    // In a table the column only repeats what the sub-tasks' own rows say.
+    // In a table, this column only repeats what the sub-tasks' own rows state.
     if (!Array.isArray(value)) return this.skip(name);
     const siblings: Draft[] = [];
     for (const [i, one] of (value as unknown[]).entries()) {
@@ -215,7 +218,7 @@ export class RecordReader {
       });
   }
 
-  /** Some versions of Task Master gave every sub-task the same id. Their positions tell them apart. */
+  /** Numbers sub-tasks by position if they all have the same id, as some versions of Task Master wrote them. */
   #renumber(parent: Draft, siblings: readonly Draft[]): void {
     const prefix = `${scalarText(parent.fields.id)}.`;
     const id = scalarText(siblings[0]?.fields.id);
@@ -246,7 +249,7 @@ export class RecordReader {
   }
 }
 
-/** Jira's API keeps everything but the key in `fields`. Ralph sets `passes` when a story is done. */
+/** Flattens a record into fields. Jira's API nests everything but the key under `fields`, and Ralph's `passes` means done. */
 function fieldsOf(record: Record<string, unknown>): Field[] {
   return Object.entries(record).flatMap(([name, value]): Field[] =>
     name === 'fields' && isRecord(value)
@@ -255,7 +258,7 @@ function fieldsOf(record: Record<string, unknown>): Field[] {
   );
 }
 
-/** One field is the text as it is. Further ones follow under their names. */
+/** Joins the text fields. The first is used as it is, and the others follow with their names as labels. */
 function textOf(texts: readonly Field[], url: string | undefined): unknown {
   if (url === undefined && texts.length === 1 && texts[0]![0] === 'text') return texts[0]![1];
   const sections = texts.map(([name, value], i) => {
@@ -282,7 +285,7 @@ function scalarText(value: unknown): string {
   return isScalar(value) ? String(value) : '';
 }
 
-/** A value, or what identifies the object that a tracker gives in its place. */
+/** Returns a scalar as text, or the identifying field of an object that a tracker gives in its place. */
 function nameOf(value: unknown): string {
   if (!isRecord(value))
     return scalarText(value)
@@ -310,7 +313,7 @@ function referencesOf(value: unknown): Reference[] {
   return listOf(value).map(referenceOf);
 }
 
-/** `ENG-1 ENG-2` is two ids, `Set up CI` one title. */
+/** Splits text at spaces only if it consists of ids: `ENG-1 ENG-2` is two ids, but `Set up CI` is one title. */
 function splitIds(text: string): string[] {
   const words = text.trim().split(/\s+/);
   return words.every((word) => /\d$/.test(word)) ? words : [text];

@@ -1,4 +1,4 @@
-/** Dependencies written as prose: `(depends on T001, T002)`, `Blocked by #12`, `(after step 2)`. */
+/** Finds the dependencies that a task states in prose: `(depends on T001, T002)`, `Blocked by #12`, `(after step 2)`. */
 import type { Reference } from './draft.ts';
 
 const PHRASE =
@@ -6,7 +6,7 @@ const PHRASE =
 const NAME = /^(?:(?:tasks?|steps?|issues?|items?) )?[`*[]{0,2}(#?[\w-]+(?:\.[\w-]+)*)[`*\]]{0,2}/i;
 const SEPARATOR = /^(?: ?, ?(?:and )?| and | ?[&+] ?| (?=#))/;
 const RANGE = /^T(\d{3,4}) ?(?:[-–]|to|through) ?T(\d{3,4})/;
-const NAMES_MAX = 256; // as many as a task can need
+const NAMES_MAX = 256; // the most dependencies that a task can have
 
 export function referencesIn(text: string): Reference[] {
   const found: Reference[] = [];

@@ -1,4 +1,7 @@
-/** Turns the drafts of one list into tasks. */
+/**
+ * Turns the drafts of one task list (tasks as they were read) into final tasks: it applies inheritance from parents, assigns ids,
+ * resolves dependencies and validates the fields.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
@@ -7,10 +10,13 @@ import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { assignIds, slugOf } from './ids.ts';
 import { specOf } from './task-spec.ts';
 
-/** What a sub-task takes from its parent, unless it has its own. */
+/** The fields that a sub-task inherits from its parent, unless it sets them itself. */
 const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as const;
 
-/** `outside`: ids of the run's other tasks, which these may need. `reserved`: ids that these must not reuse. */
+/**
+ * Returns the specs of the open tasks. `outside` has the ids of the run's other tasks, on which these may depend, and `reserved`
+ * the ids that these must not reuse.
+ */
 export function settle(
   drafts: readonly Draft[],
   outside: readonly string[],
@@ -28,7 +34,7 @@ export function settle(
   const done = drafts.filter((draft) => draft.state === 'done').length;
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
-  // Inherited claims stay relative to the directory of the task that states them.
+  // Inherited claims (the paths that a task may change) stay relative to the directory of the task that declares them.
   const claimants = new Map(
     open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
   );
@@ -45,7 +51,7 @@ export function settle(
   });
 }
 
-/** For each derived id, one that depends only on the titles of the task and of its parents. */
+/** Maps each derived id to a stable one, which depends only on the titles of the task and its ancestors. */
 function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
   const repeats = new Map<string, number>();
   const derived = [...ids].filter(([{ fields }, id]) => fields.id !== id && fields.id !== Number(id));

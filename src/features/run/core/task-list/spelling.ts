@@ -1,7 +1,7 @@
-/** Recognises misspelled keys and ids. */
+/** Recognises misspelled keys and ids in task lists, by edit distance. */
 import { editDistance } from '../../../../core/kernel/edit-distance.ts';
 
-/** A hint for a word that is not one of `known`. */
+/** Returns a hint for a word that is not in `known`: the closest match, or else the whole list. */
 export function suggestion(word: string, known: readonly string[], plural = 'keys'): string {
   const close = closest(word.toLowerCase(), known);
   return close === null ? `known ${plural}: ${known.join(', ')}` : `did you mean \`${close}\`?`;
@@ -9,7 +9,7 @@ export function suggestion(word: string, known: readonly string[], plural = 'key
 
 export function closest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
-  let least = Math.floor(Math.min(word.length, 12) / 3) + 2; // edits that still look like a typo
+  let least = Math.floor(Math.min(word.length, 12) / 3) + 2; // a typo must have fewer edits than this
   for (const one of known) {
     const d = editDistance(word, one);
     if (d < least) {
@@ -20,7 +20,10 @@ export function closest(word: string, known: readonly string[]): string | null {
   return best;
 }
 
-/** Whether `word` is within `edits` of one of `known`. Very short words are close to everything, so they never are. */
+/**
+ * Whether `word` is within `edits` of a word in `known`. Words of one or two letters never match, because they are close to
+ * everything.
+ */
 export function resembles(word: string, known: readonly string[], edits = 1): boolean {
   if (word === 'capability') return known.includes('capabilities'); // the singular is three edits away
   return (

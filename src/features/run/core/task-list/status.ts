@@ -1,4 +1,4 @@
-/** The workflow states of trackers, reduced to what a run needs to know. */
+/** Maps the workflow states of issue trackers to the few states that a run distinguishes. */
 import type { State } from './draft.ts';
 
 const WORDS: Readonly<Record<State | 'blocked', string>> = {
@@ -14,7 +14,7 @@ const STATES = new Map(
   Object.entries(WORDS).flatMap(([state, words]) => words.split(' ').map((word) => [word, state as State | 'blocked'] as const)),
 );
 
-/** Null for a word that is specific to one team's workflow. */
+/** Returns the state that a status name means, or null for an unknown, team-specific name. */
 export function stateNamed(word: string): State | 'blocked' | null {
   return STATES.get(word.toLowerCase().replace(/[^\p{L}\d]+/gu, '')) ?? null;
 }

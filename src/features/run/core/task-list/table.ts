@@ -1,18 +1,18 @@
-/** Tasks as rows: a tracker's CSV export, or a table in Markdown. The header row names the fields. */
+/** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
 import { clip, type Diagnostics, type Draft } from './draft.ts';
 import type { Outline } from './outline.ts';
 import { meaningOf, normalised } from './record-fields.ts';
 import { type Field, RecordReader } from './records.ts';
 
 export interface Row {
-  /** On which it begins, from 1. */
+  /** The line on which the row begins, from 1. */
   readonly line: number;
   readonly cells: readonly string[];
 }
 
-const PREAMBLE_ROWS_MAX = 20; // a report's title and filters above the header
+const PREAMBLE_ROWS_MAX = 20; // an export may have a title and filters above its header
 
-/** Whether these cells are column names, one of which can give a title. */
+/** Whether these cells are a header row, with a column from which a title can be taken. */
 export function isHeader(cells: readonly string[]): boolean {
   return cells.some((cell) => meaningOf(cell)?.meaning === 'title' || normalised(cell) === 'description');
 }
@@ -50,7 +50,7 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
       // Exports put an apostrophe before text that a spreadsheet would take for a formula.
       const value = (cells[i] ?? '').trim().replace(/^'(?=[-+=@>])/, '');
       const key = normalised(name);
-      // A bare number in an Estimate column is story points.
+      // Skip a bare number in an Estimate column, which means story points and not a duration.
       if (key === 'estimate' && value !== '' && !/\d\s*(?:ms|s|min|m|h|d)$/i.test(value)) reader.skip(name);
       else if (key === 'checks') fields.push([name, value.split('\n').filter((one) => one.trim() !== '')]);
       else if (key === 'claims' || key === 'allow' || key === 'capabilities')
@@ -65,7 +65,10 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
   return reader.finish();
 }
 
-/** The rows of the pipe tables that list tasks, or null when the document has none. CommonMark itself has no tables. */
+/**
+ * Returns the rows of the pipe tables that list tasks, or null if there are none. They are parsed here because CommonMark has no
+ * tables.
+ */
 export function markdownTable({ blocks, lines }: Outline, diagnostics: Diagnostics): Row[] | null {
   const cellsOf = (line: number): string[] =>
     (lines[line - 1] ?? '')

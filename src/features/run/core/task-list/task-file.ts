@@ -1,10 +1,10 @@
 /**
- * Task lists become TaskSpecs, or problems that name the line and the fix. This module picks the format; the readers are in
- * `task-list/`. Pure, and never throws: a task list is often written by a program, sometimes by a hostile one.
+ * Parses a task list into TaskSpecs, or into problems that name the line and the fix. This file detects the format and calls the
+ * readers beside it. It does no I/O and never throws, because a task list is often generated and may be malicious.
  *
  *   - [ ] fix the parser (id: parser, needs: lexer, claims: src/parser/**, checks: npm test, agent: claude, estimate: 5m)
- *         what stands below a task, bullets too, is its text
- *   - [x] done already: left out and counted; needing it is fulfilled
+ *         the lines below a task, including bullets, are its text
+ *   - [x] a finished task is left out, and dependencies on it are fulfilled
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { type TaskReading, READINGS } from '../../../../core/protocol/task-readings.ts';
@@ -42,9 +42,12 @@ export type CsvReader = (text: string, delimiter: string) => Row[] | TaskProblem
 
 type Format = 'markdown' | 'text' | 'yaml' | 'json' | 'jsonl' | 'csv';
 
-/** Characters: 10,000 tasks of 400 each. Hostile YAML of that length still ends in seconds. */
+/** The maximum length in characters: 10,000 tasks of 400 each. Even malicious YAML of this length parses within seconds. */
 const FILE_MAX = 4 * 1024 * 1024;
-/** A tracker's export also holds closed issues and unused fields, and its parsers take linear time. */
+/**
+ * A higher limit for JSON and CSV. A tracker's export includes closed issues and unused fields, and these parsers take linear
+ * time.
+ */
 const EXPORT_MAX = 32 * 1024 * 1024;
 const DELIMITERS = [',', ';', '\t', '|'];
 const HEADER_LINES_MAX = 20;
@@ -64,8 +67,8 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 ]);
 
 /**
- * The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. The tasks may need those
- * in `otherIds`, which do not change their own ids.
+ * Parses a task file. The format follows from the extension of `fileName`, or else from the content. The tasks may depend on
+ * those in `otherIds`, which do not affect their own ids. Never throws.
  */
 export function parseTasks(
   text: string,
@@ -88,14 +91,16 @@ export function parseTasks(
   return settled(() => read(clean, format, readCsv, options.readAs ?? [], diagnostics), otherIds, options, diagnostics);
 }
 
-/** A Markdown file of a folder. One among the completed tasks is done, whatever its status. */
+/**
+ * A Markdown file in a folder of tasks. If `isCompleted`, it is from the `completed` folder and is done regardless of its status.
+ */
 export interface FolderFile {
   readonly name: string;
   readonly text: string;
   readonly isCompleted: boolean;
 }
 
-/** A folder with one task in each file, as Backlog.md keeps it. */
+/** Parses a folder with one task per file, as the Backlog.md tool keeps it. */
 export function parseFolder(
   files: readonly FolderFile[],
   otherIds: readonly string[] = [],
@@ -112,7 +117,8 @@ export function parseFolder(
       if (reader.isFull) break;
       diagnostics.sources.push({ name, offset });
       const clean = cleaned(text);
-      // Backlog.md marks its sections with comments, which need no note. A fault in a finished task stops nothing.
+      // Discard this file's notes, because Backlog.md marks its sections with comments. Problems in a finished task are discarded
+      // too.
       const own = new Diagnostics();
       const { frontMatter } = splitFrontMatter(clean);
       const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
@@ -123,7 +129,7 @@ export function parseFolder(
       offset += lineAt(clean, clean.length);
     }
     const drafts = reader.finish();
-    // A parent has criteria of its own, which remain when its sub-tasks are finished.
+    // A parent has its own acceptance criteria, so it remains a task once its sub-tasks are finished.
     const groups = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
     for (const draft of drafts) draft.hasOwnWork ||= !groups.has(draft);
     const names = clip(files.map(({ name }) => name).join(', '));
@@ -168,14 +174,14 @@ function cleaned(text: string): string {
   return withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
 }
 
-/** One task from the command line: `fix #12`, with the same attributes in parentheses as in a checklist. */
+/** Parses one task from the command line, such as `fix #12`. It may have attributes in parentheses, as in a checklist. */
 export function taskFromMessage(text: string): ParsedTasks {
   return tasksFromMessages([text]);
 }
 
 /**
- * Several messages are one list: they may need each other, and the tasks in `otherIds`, by id. The line of a problem is the position
- * of the message.
+ * Parses several messages as one list. They may depend on each other and on the tasks in `otherIds`. The `line` of a problem is
+ * the position of its message.
  */
 export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = [], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();
@@ -188,7 +194,10 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
   return resultOf(settle(drafts, otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
 }
 
-/** One task whose fields are taken literally: parentheses in its title name no attributes. It may need the tasks in `otherIds`. */
+/**
+ * Builds one task from literal fields, so parentheses in its title are not parsed as attributes. It may depend on the tasks in
+ * `otherIds`.
+ */
 export function taskFromFields(fields: Fields, otherIds: readonly string[], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();
   return resultOf(settle([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
@@ -217,7 +226,7 @@ function read(
   return [];
 }
 
-/** A list copied from a chat is often one code block. Its fence lines become blank, so that line numbers stay. */
+/** Unwraps a text that is a single code block, as a list copied from a chat often is. Line numbers are preserved. */
 function unfenced(text: string): string {
   const whole = text.trim();
   const start = whole.indexOf('\n');
@@ -238,7 +247,7 @@ function formatOf(text: string, fileName: string): Format {
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 
-/** The delimiter that makes one of the first lines a header row of several columns. */
+/** Returns the delimiter that splits one of the first lines into a header row of several columns, or null. */
 function delimiterOf(text: string, linesMax: number): string | null {
   for (const line of text.split('\n', linesMax)) {
     const splits = DELIMITERS.map((delimiter) => ({ delimiter, cells: line.split(delimiter) }));

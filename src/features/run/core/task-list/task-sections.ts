@@ -1,6 +1,6 @@
 /**
- * Checklists whose tasks are headings: `### Task 1: ...` with its steps below it, or a feature with its acceptance criteria. Each
- * such section is rewritten as one checklist item, so that one reader handles every form.
+ * Handles Markdown checklists whose tasks are headings: `### Task 1: ...` with its steps below it, or a feature with its
+ * acceptance criteria. Each such section is converted to one checklist item, so that one reader handles every form.
  */
 import type { Diagnostics, State } from './draft.ts';
 import { hasAttributes } from './entry.ts';
@@ -14,7 +14,7 @@ const LABEL =
   /^[^\p{L}\d]{0,6}(?:(?:[Tt]ask|TASK|[Ss]tep|STEP) [A-Z](?=\d|[:.)])|(?:[Tt]ask|TASK|[Ss]tep|STEP|[Ii]ssue|[Tt]icket|(?:[Uu]ser )?[Ss]tory|[Ff]eature|[Bb]ug|任务)[ -]?#?(?=\d)|T-?(?=\d+\b)|[A-Z][A-Z\d]{1,9}-(?=\d+\]?(?::| [-–—] )))([\d.]*)/u;
 const CRITERIA =
   /^[^\p{L}]{0,8}(?:(?:acceptance|success|exit|done|completion) criteria|acceptance|definition of done|done when)\b[^\p{L}]*$/iu;
-/** Sections whose checkboxes are for the reader to tick. */
+/** Matches sections whose checkboxes are for a reviewer to tick, and are not tasks. */
 const ASIDE =
   /criteria|acceptance|definition of done|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)/i;
 const STATUS = /^[\s*_>-]{0,8}status[*_]{0,2}:[*_\s]{0,4}([^(,;]{1,40})/i;
@@ -30,21 +30,24 @@ export function isTaskHeading({ kind, title }: Block): boolean {
   return kind === 'heading' && LABEL.test(marksOf(title).title);
 }
 
-/** The checkbox items among these blocks, at any depth. */
+/** Returns the checkbox items among these blocks, at any depth. */
 export function boxesIn(blocks: readonly Block[]): Block[] {
   return blocks.flatMap((block) =>
     block.kind !== 'item' ? [] : [...(marksOf(block.title).box === null ? [] : [block]), ...boxesIn(block.children)],
   );
 }
 
-/** Attributes or a Spec Kit number make a checkbox a task wherever it stands. */
+/** Whether a checkbox is a task wherever it appears, because it has attributes or a Spec Kit number such as `T001`. */
 export function isStatedTask({ title }: Block): boolean {
   return hasAttributes(title) || isSpecKit(marksOf(title).title);
 }
 
-/** The blocks with each task section as one item, or null when the checkboxes are the tasks. */
+/**
+ * Returns the blocks with each task section as one item, or null if the checkboxes are the tasks. `isForced` is set by
+ * `--read-as headings`.
+ */
 export function taskSections(outline: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
-  // Beside tasks, a heading such as "Step 1" is part of one or groups several.
+  // If there are task headings, a heading such as "Step 1" is part of a task or groups several, and is not a task itself.
   const tasks = sectionsOf(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
   const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : sectionsOf(outline.blocks, isTaskHeading);
   const sections = labelled.length > 0 ? labelled : withCriteria(outline);
@@ -76,7 +79,7 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   });
 }
 
-/** The outermost headings that `isChosen` accepts, with what they contain. */
+/** Returns the outermost headings that `isChosen` accepts, with their content. */
 function sectionsOf(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
   const sections: Section[] = [];
   let open: Section | null = null;
@@ -88,7 +91,7 @@ function sectionsOf(blocks: readonly Block[], isChosen: (heading: Block) => bool
   return sections;
 }
 
-/** Each checklist of acceptance criteria, with the heading whose criteria they are. */
+/** Maps each checklist of acceptance criteria to the heading that it belongs to. */
 function criteriaOf({ blocks, lines }: Outline): Map<Block, Block | undefined> {
   const found = new Map<Block, Block | undefined>();
   const above: Block[] = [];
@@ -105,7 +108,7 @@ function criteriaOf({ blocks, lines }: Outline): Map<Block, Block | undefined> {
   return found;
 }
 
-/** Headings that have acceptance criteria. A phase or a whole plan may have some too, and is no task. */
+/** Returns the sections that have acceptance criteria, except for phases and whole plans, which are not tasks. */
 function withCriteria(outline: Outline): Section[] {
   const criteria = criteriaOf(outline);
   if (criteria.size === 0) return [];
@@ -126,7 +129,7 @@ function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
   for (const block of criteriaOf(outline).keys()) if (marksOf(block.title).state === 'open') diagnostics.note(block.line, note);
 }
 
-/** Checkboxes beside the task sections that are no work: a table of contents, or a checklist for the reviewer. */
+/** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */
 function asidesOf({ blocks, lines }: Outline, inside: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
   const labelOf = (title: string): string | undefined => LABEL.exec(marksOf(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
   const labels = new Set(sections.map(({ heading }) => labelOf(heading.title) ?? ''));
@@ -157,7 +160,7 @@ function itemOf({ heading, blocks }: Section, lines: readonly string[]): Block {
   return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };
 }
 
-/** The headings whose sections contain the block at `index`. */
+/** Returns the headings whose sections contain the block at `index`. */
 function ancestorsOf(blocks: readonly Block[], index: number): Set<Block> {
   const found = new Set<Block>();
   let level = blocks[index]!.level || Infinity;

@@ -1,4 +1,4 @@
-/** Validates the fields of one draft and builds its TaskSpec. */
+/** Validates the fields of a draft (a task as it was read from a task list) and builds its TaskSpec. */
 import { work } from '../../../../core/contracts/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../../core/protocol/review-kinds.ts';
 import { compileGlob } from '../../../../core/structures/index.ts';
@@ -10,8 +10,8 @@ import { suggestion } from './spelling.ts';
 const TITLE_MAX = 500;
 const NAME_MAX = 200;
 const CAPABILITY = /^[a-z0-9][a-z0-9+#._/-]*$/;
-const ESTIMATE_MAX = 30 * 86_400_000; // ms; a task of more than a month is no estimate
-/** Entries and characters of each, as a TaskSpec holds them. */
+const ESTIMATE_MAX = 30 * 86_400_000; // 30 days, in milliseconds
+/** The maximum number of entries and the maximum length of each, matching the TaskSpec schema. */
 const LIST_BOUNDS = {
   needs: [256, 200],
   claims: [256, 1024],
@@ -24,7 +24,7 @@ interface Resolved {
   readonly id: string;
   readonly needs: string[];
   readonly directory: string;
-  /** The directory that its claims are relative to. */
+  /** The directory that the task's claims (the paths that it may change) are relative to. */
   readonly claimsFrom: string;
 }
 
@@ -64,7 +64,8 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
     text,
     needs,
     claims,
-    checks: directory === '' ? checks : listOf(checks, 'checks', line, diagnostics), // the `cd` counts towards the limit
+    // Validated again, because the added `cd` counts towards the limit.
+    checks: directory === '' ? checks : listOf(checks, 'checks', line, diagnostics),
     agent: nameOf(fields.agent, 'agent', line, diagnostics),
     estimate: estimateOf(fields.estimate, line, diagnostics),
     given: fields.given !== false,
@@ -76,7 +77,7 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
   };
 }
 
-/** One value or a list of them; all but checks also with commas between. */
+/** Reads a single value or a list. Except for `checks`, a string is also split at commas. */
 export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: number, diagnostics: Diagnostics): string[] {
   if (value === undefined || value === null) return [];
   const [countMax, lengthMax] = LIST_BOUNDS[key];
@@ -138,7 +139,9 @@ function capabilitiesOf(value: unknown, line: number, diagnostics: Diagnostics):
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** `90s`, `5m`, `1h30m`; a bare number, in data formats only, is ms. */
+/**
+ * Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds. A numeric value in YAML or JSON is taken as milliseconds.
+ */
 function estimateOf(value: unknown, line: number, diagnostics: Diagnostics): number {
   if (value === undefined || value === null || value === '') return 0;
   let total = 0;

@@ -1,4 +1,7 @@
-/** What the YAML parser does not tell: that a text is too deep or long before it is parsed, and the usual causes of its errors. */
+/**
+ * Scans a YAML task list for what the parser does not report: whether it is too deep or too long to parse, and the likely cause
+ * of a syntax error.
+ */
 import { Lexer, type YAMLError } from 'yaml';
 import { clip, NESTING_MAX, type TaskProblem, TASKS_MAX } from './draft.ts';
 import { deepLine } from './outline.ts';
@@ -7,7 +10,9 @@ import { stateNamed } from './status.ts';
 
 const VALUES_MAX = 25 * TASKS_MAX;
 
-/** Null if the text may be parsed. The parser recurses, and takes seconds for a megabyte. */
+/**
+ * Returns a problem if the text is too deep or too long, and otherwise null. The parser recurses, and takes seconds per megabyte.
+ */
 export function yamlExcess(text: string): TaskProblem | null {
   const lines = text.split('\n');
   const deep = deepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
@@ -22,9 +27,12 @@ export function yamlExcess(text: string): TaskProblem | null {
   return values > VALUES_MAX ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split } : null;
 }
 
-/** The line of the first open task above the limit, or 0 if it is unknown. Null unless there certainly is one. */
+/**
+ * Returns null unless there are certainly too many open tasks. Then returns the line of the first one above the limit, or 0 if
+ * unknown.
+ */
 function excessTask(text: string, lines: readonly string[]): number | null {
-  // Only where one list fills the file: other keys may hold lists that are no tasks.
+  // Count only if a single list fills the file, because other keys may have lists that are not tasks.
   const marker = /^(?:(?:#.*|---|\w+:[ \t]*|[ \t]*)\n){0,100}( *- )/.exec(text.slice(0, 10_000))?.[1];
   if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
@@ -38,7 +46,7 @@ function excessTask(text: string, lines: readonly string[]): number | null {
   return closed === 0 ? entries[TASKS_MAX]! : 0;
 }
 
-/** The first error, since the later ones mostly follow from it. `line` is where the parser noticed it. */
+/** Explains the parser's first error, from which later ones mostly follow. `line` is where the parser noticed it. */
 export function yamlError(text: string, { code, message }: YAMLError, line: number): TaskProblem {
   const lines = text.split('\n');
   const problem = (at: number, what: string, todo: string): TaskProblem => ({ line: at, what: `not valid YAML: ${what}`, todo });
@@ -67,13 +75,13 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
   return problem(line, clip(message), 'fix the indentation or syntax on that line or the one above');
 }
 
-/** The line on which `[` and `{` are nested too deeply, or 0. */
+/** Returns the line on which `[` and `{` are nested too deeply, or 0. */
 function deepFlowLine(text: string): number {
   let [depth, deepest] = [0, 0];
   for (const [char] of text.matchAll(/[[\]{}]/g))
     deepest = Math.max(deepest, (depth = Math.max(0, depth + ('[{'.includes(char) ? 1 : -1))));
   if (deepest <= NESTING_MAX) return 0;
-  // The brackets may be text, which only the lexer knows.
+  // The brackets may be inside text, so confirm with the lexer.
   let line = 1;
   depth = 0;
   for (const token of new Lexer().lex(text)) {
