@@ -1,6 +1,7 @@
 /**
- * Loads the modules that `--goal` names: `./pack.ts`, `./pack.ts#name` or an installed package, each with an optional argument.
- * They run in this process without a sandbox, so nothing is loaded that the command line does not name.
+ * Loads the goal modules that `--goal` names: `./pack.ts`, `./pack.ts#name` or an installed package, each with an optional
+ * argument. A goal finds work for a run. The modules run in this process without a sandbox, so only those on the command line are
+ * loaded.
  */
 import { stat } from 'node:fs/promises';
 import { registerHooks } from 'node:module';
@@ -21,12 +22,12 @@ export interface GoalLocations {
   readonly timeoutMs?: number;
 }
 
-// A path ends at its extension, so it may contain spaces.
+// Matches a file with an optional `#name` and argument. The path ends at its extension, so it may contain spaces.
 const FILE = /^(?<source>(?:\.{0,2}\/.*?|[^\s#]+)\.[cm]?[jt]s)(?:#(?<name>\S*))?(?:\s+(?<argument>.*))?$/s;
 const WORD = /^(?<source>[^\s#]*)(?:#(?<name>\S*))?(?:\s+(?<argument>.*))?$/s;
 const PATH = /^(?:\.{1,2}(?:\/|$)|\/)/;
 const EXTENSION = /\.[cm]?[jt]s$/;
-/** The goal of the tasks that repair failing checks. */
+/** A reserved name: the built-in goal of the tasks that repair failing checks. */
 const RESERVED = 'red';
 const GUIDE = 'see docs/guides/goals.md';
 
@@ -62,7 +63,7 @@ export async function withGoalModules(request: RunRequest, where: GoalLocations)
   return { ok: true, value: { ...request, packs, goals } };
 }
 
-/** The module's URL, or null if `source` is neither a file nor an installed package. */
+/** Returns the module's URL, or null if `source` is neither a file nor an installed package. */
 async function locate(source: string, { cwd, repository }: GoalLocations): Promise<Outcome<string> | null> {
   const path = resolve(cwd, source);
   const isPath = PATH.test(source);
@@ -137,7 +138,7 @@ function select(goals: readonly Goal[], source: string, name: string | undefined
   );
 }
 
-/** Without the timer, a promise that never settles would end the process without a message. */
+/** Adds a timeout to a promise. Without the timer, a promise that never settles would let the process exit silently. */
 function within<T>(ms: number, what: string, promise: Promise<T>): Promise<T> {
   const { promise: late, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(() => reject(new Error(`${what} did not finish within ${ms / 1000} s`)), ms);

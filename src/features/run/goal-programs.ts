@@ -1,4 +1,7 @@
-/** Where the programs of goals are on this machine: their present paths, and the directories that their sandbox must show. */
+/**
+ * Locates the programs of goals (the modules that find work for a run) on this machine: their current paths, and the directories
+ * that their sandbox must expose.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
@@ -8,17 +11,20 @@ import type { Exec } from '../../runtime/embedded/exec.ts';
 import { realPath } from '../../runtime/embedded/paths.ts';
 import type { Places } from '../../runtime/embedded/places.ts';
 
-/** Runs that version 0.1.0 stored name the built-in programs at `dist/apps/delegation/<x>.js` or `apps/delegation/<x>.ts`. */
+/**
+ * Matches the paths under which runs stored by version 0.1.0 name the built-in programs: `dist/apps/delegation/<x>.js` or
+ * `apps/delegation/<x>.ts`.
+ */
 const RELEASED = /^(\/.*?)\/(?:dist\/)?apps\/delegation\/((?:codemod|health|lint|mutants|types)\/[\w-]+)\.[jt]s$/;
 const HERE = fileURLToPath(import.meta.url);
 const SOURCE_FLAGS = ['--conditions=skein-source', '--disable-warning=ExperimentalWarning'];
 
-/** Starts built-in goal programs from their present location, whatever location a stored run names. */
+/** Wraps `exec` to start built-in goal programs from their current location, even if a stored run names an old one. */
 export function relocating(exec: Exec): Exec {
   return (argv, options) => exec(relocated(argv), options);
 }
 
-/** Starts the services of a run. They see every clone of it, including those that do not exist yet. */
+/** Returns the `exec` for a run's long-running services. Their sandbox exposes all clones of the run, including future ones. */
 export function execOfGoalServices(exec: Exec, repository: string, places: Places, run: string): Exec {
   return relocating((argv, options) => {
     const visible = [...OWN_CODE, ...programDirectories(argv), places.workspaces(run)];
@@ -30,7 +36,8 @@ export function relocated(argv: readonly string[]): readonly string[] {
   const at = argv.findIndex((word, index) => index > 0 && !word.startsWith('--'));
   const [path, root, program] = RELEASED.exec(argv[at] ?? '') ?? [];
   if (path === undefined) return argv;
-  // Another installation that still exists is complete. In this one, the file would be left over from an earlier build.
+  // Keep a path in another installation that still exists. In this installation, the old file could only be left over from an
+  // earlier build.
   if (root !== OWN_CODE[0] && existsSync(path)) return argv;
   const present = join(dirname(HERE), 'goals', `${program}${extname(HERE)}`);
   if (!existsSync(present)) return argv;
@@ -38,8 +45,8 @@ export function relocated(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * The package, or else the directory, of each file that `argv` names by absolute path. A sandbox has an empty /tmp, so a goal that is
- * kept there needs these to import its own modules.
+ * Returns the package root, or else the directory, of each file that `argv` names by absolute path. A sandbox has an empty /tmp,
+ * so a goal that is stored there needs these exposed to import its own modules.
  */
 export function programDirectories(argv: readonly string[]): string[] {
   const shared = new Set(['/', '/tmp', '/run', tmpdir()]);

@@ -18,9 +18,9 @@ export interface Goal {
   readonly name: string;
   /** One line that states what the goal looks for: `description` in a `GoalDefinition`. */
   readonly says: string;
-  /** Whether the goal is part of a run without tasks or goals: `runByDefault` in a `GoalDefinition`. */
+  /** Whether the goal runs when the user gives neither tasks nor goals: `runByDefault` in a `GoalDefinition`. */
   readonly unasked: boolean;
-  /** A goal that finds all the tasks of this one. If both are asked for, only that one is planned. */
+  /** A broader goal that finds all the tasks of this one. If both are requested, only the broader one is planned. */
   readonly partOf?: Goal;
   /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
   plan(scene: GoalScene): Promise<GoalPlan>;

@@ -1,9 +1,9 @@
-/** Which scopes a halt can name to reach a run or one of its agents. */
+/** Lists the scopes that a halt can name to stop a run or one of its agents. */
 import type { work } from '../../core/contracts/index.ts';
 import { withAncestors } from '../../core/protocol/halt-order.ts';
 import { agentScopes } from './core/held.ts';
 
-/** The scopes of `spec` and of `agents`, each with its ancestors. */
+/** Returns the scopes of the run and of its agents, each with its ancestors. */
 export function haltScopes(spec: Pick<work.RunSpec, 'scopes'>, agents: readonly work.AgentSpec[]): readonly string[] {
   return [...withAncestors(spec.scopes ?? []), ...agents.flatMap(agentScopes)];
 }

@@ -1,6 +1,6 @@
 /**
- * A run alive in this process: its host, its warden, its control socket. Started once or resumed; when it is over, everything
- * it started is gone, and what it needs to go on is in its store.
+ * Opens a run in this process, as a new or a resumed one: its host, its process supervisor and its control socket. When the run
+ * ends, everything that it started is closed, and its store has all that a resume needs.
  */
 import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
@@ -46,9 +46,13 @@ import { SharedMemory } from './context/shared-memory.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { RunWatch } from './watch.ts';
 
-/** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
+/**
+ * The sampling interval for event loop lag. Sampling every millisecond would use 2% of a core for days, and this uses a third of
+ * that.
+ */
 const LAG_SAMPLE_MS = 5;
 
+/** The control commands that must be signed with the run's key, and the message that each sends to the run's actor. */
 const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
   review: work.ReviewIntent,
   'add-task': work.AddTaskIntent,
@@ -58,7 +62,10 @@ const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
   reply: work.ReplyIntent,
 };
 
-/** Why the run is opened: it is new, it continues with these limits, or a person's decision, a landing or an outward action is to be recorded. */
+/**
+ * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a delivery to a branch or an
+ * external (`outward`) action such as a push.
+ */
 export type Beginning =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
   | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
@@ -74,21 +81,21 @@ export interface LiveOptions {
   readonly access: work.Access | undefined;
   readonly agents: readonly work.AgentSpec[];
   readonly limits: work.Limits;
-  /** By earlier sittings. */
+  /** What each agent used in earlier sessions. */
   readonly used: Readonly<Record<string, work.Used>>;
-  /** Of the halt record, besides its own. */
+  /** The halt scopes that apply to the run, in addition to `run/<number>`. */
   readonly scopes: readonly string[];
-  /** Journals every input, whatever its contract says. */
+  /** If true, every input is journaled, regardless of its contract's setting. */
   readonly record?: boolean;
-  /** Port of 127.0.0.1 for metrics and health, 0 = any; null or missing = nobody asked. */
+  /** The port on 127.0.0.1 for metrics and health checks. 0 picks a free port, and null or undefined disables the server. */
   readonly listen?: number | null;
-  /** Others that work for it; closed with it. */
+  /** Remote workers for the run, which are closed with it. */
   readonly machines?: Machines | null;
-  /** In place of the repository's memory. */
+  /** A memory to use instead of the repository's. */
   readonly memory?: AgentMemory | undefined;
 }
 
-/** Rejects with `StoreError` `busy` when another process holds the run. */
+/** Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open. */
 export async function openLive(options: LiveOptions): Promise<LiveRun> {
   const { repository, run } = options;
   const places = placesOf(repository);
@@ -96,7 +103,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
   await mkdir(places.runDirectory(run), { recursive: true });
   await mkdir(places.workspaces(run), { recursive: true });
   const seen = fingerprint({ exec: direct }, repository);
-  seen.catch(() => {}); // awaited below, once there is something to close when it fails
+  seen.catch(() => {}); // awaited below, where a failure triggers the cleanup
   const opened: (() => Promise<unknown>)[] = [];
   const closeAll = async (): Promise<void> => {
     for (const close of opened.splice(0).toReversed()) await close();
@@ -105,12 +112,12 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
   const { machines = null } = options;
   if (machines !== null) opened.push(() => machines.close());
   const connected = Promise.withResolvers<WardenClient>();
-  connected.promise.catch(() => {}); // only activities wait for it, and there are none when it fails
+  connected.promise.catch(() => {}); // only activities await it, and none run if connecting fails
   const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
   lag.enable();
   opened.push(async () => lag.disable());
   try {
-    // Read before anything starts: what was halted while no host ran stays halted.
+    // Read the halts before anything starts, so that a halt issued while no host was running still applies.
     const halts = new HaltRegister({ path: places.haltRecord });
     opened.push(async () => halts.close());
     const scopes = [`run/${run}`, ...options.scopes];
@@ -128,7 +135,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       operator: () => openHome(places),
       durations: () => durationsOf(viewOf(host)),
     });
-    /** What is ended because others share the run's memory runs again, with fewer beside it. */
+    /** A process that is killed because the run's shared memory limit was reached is retried with lower concurrency. */
     const exec: Exec = async (argv, wish) => {
       const accounts = [...(wish.accounts ?? []), meter.account];
       const result = await (await connected.promise).exec(argv, wish.plumbing === true ? wish : { ...wish, accounts });
@@ -155,7 +162,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       const { cost, tokens, session, isEstimate } = usage;
       const mark = isEstimate === true ? { isEstimate } : {};
       const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...mark };
-      // A report that is lost leaves the previous one in force, and the agent's result has the final figures.
+      // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
       return host.say(work.UsageIntent, reported).catch(() => undefined);
     };
     const onWait = (wait: work.Wait): Promise<void> => host.say(work.WaitIntent, wait);
@@ -202,9 +209,10 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       record: options.record === true,
       telemetry: metrics,
     });
-    // The store first: it says for certain whether another process holds this run. A warden connected before would clean up after it.
+    // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
+    // kill that process's agents.
     await host.open();
-    opened.unshift(() => memory.close()); // after the agents have ended
+    opened.unshift(() => memory.close()); // closed after the agents have ended
     opened.push(() => host.close());
     host.onChange((view) => memory.onChange(view));
     const record = join(places.workspaces(run), 'processes.jsonl');
@@ -213,15 +221,15 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         run,
         record,
         onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
-        // A warden that is killed has a successor while this process lives.
+        // The supervisor watches the halts itself. If it is killed, it is restarted as long as this process lives.
         halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
         onHalt: (why) => {
           host.halt(why);
-          void host.say(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // it had ended already
+          void host.say(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
         },
       }),
     );
-    // Closed after the host, which cancels what is in flight.
+    // Close the supervisor and services after the host, which cancels the running activities.
     opened.splice(
       -1,
       0,
@@ -298,7 +306,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       const { kind: _kind, ...resume } = beginning;
       await host.say(work.ResumeIntent, { run, ...resume });
     }
-    // After the intent that begins: a halt that came in between has the last word.
+    // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
     const watching = watchRun(places.haltRecord, run, scopes, {
       drain: (why) => host.say(work.DrainIntent, { run, why }),
       kill: (why) => host.say(work.KillIntent, { run, why }),
@@ -308,7 +316,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     host.awaitSettled();
     const before = await seen;
     const ended = finish(host, places, run, closeAll).then((view) => memory.addTo(view));
-    const quietly = (saying: Promise<void>): void => void saying.catch(() => {}); // the run ended before it could hear it
+    const quietly = (saying: Promise<void>): void => void saying.catch(() => {}); // the run ended before it received the message
     return {
       run,
       address: health?.address ?? null,
@@ -330,8 +338,13 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
   }
 }
 
-/** Activities that a crash cut off are run again at once; they may touch no file before the warden has ended what was left of them. */
-/** Where the repository is, this process knows: it may have been moved, or restored elsewhere, since a record named it. */
+/**
+ * Delays all activities until `ready`. Those that a crash interrupted are rerun at once, and must not touch files before the
+ * process supervisor has killed their leftover processes.
+ *
+ * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
+ * stored.
+ */
 function after(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
   const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
@@ -340,10 +353,10 @@ function after(ready: Promise<unknown>, repository: string, table: WorkTable, re
   return Object.fromEntries(gated) as ActivityTable;
 }
 
-/** Agents, each when there is a place for it. */
+/** Wraps the agent activity so that each agent waits for a free slot. `says` reports the wait to the run's actor. */
 function watched(table: WorkTable, staged: StagedAgents, says: (wait: work.Wait) => Promise<void>): WorkTable {
   const agent = table['work.agent'];
-  // Who was ended for a limit that others share shows neither that it goes well nor that it does not.
+  // Whether the agent ended successfully. Null if it was stopped by a shared limit, which shows neither success nor failure.
   const well = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
     over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
   return {
@@ -356,12 +369,12 @@ function watched(table: WorkTable, staged: StagedAgents, says: (wait: work.Wait)
   };
 }
 
-/** How late the loop's timers were, ms. */
+/** Returns the 99th percentile of event loop lag in milliseconds. */
 function lagP99(lag: IntervalHistogram): number {
   return Math.max(0, Math.round(lag.percentile(99) / 1e6) - LAG_SAMPLE_MS);
 }
 
-/** How long agents took that ended by themselves. */
+/** Returns the durations of the attempts that did not fail. */
 function durationsOf({ tasks }: RunView): readonly number[] {
   return tasks.flatMap(({ attempts }) =>
     attempts.flatMap(({ durationMs, failure }) => (failure === '' ? (durationMs ?? []) : [])),
@@ -388,7 +401,7 @@ async function finish(host: WorkHost, places: Places, run: string, closeAll: () 
   try {
     const view = await host.settled;
     await closeAll();
-    // Only what is finished needs its clones no more; a stopped run goes on in them.
+    // Remove the clones only if the run has finished. A stopped run resumes in them.
     if (view.run.phase === 'finished') await removeInBackground(places.workspaces(run), places.trash);
     return view;
   } catch (error) {

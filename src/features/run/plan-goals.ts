@@ -1,4 +1,7 @@
-/** Selects the goals of a run and collects the programs that they add to it. Reads the commit and starts nothing. */
+/**
+ * Selects the goals of a run (modules that find work without a task list) and collects the programs that they add to it. It reads
+ * the commit and starts nothing.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { work } from '../../core/contracts/index.ts';
 import type { OpenRepository, ReadTree } from './adapters/index.ts';
@@ -9,7 +12,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRequest } from './types.ts';
 
-/** Goals of a run: the ones asked for; without any and without tasks, what the repository asks for by itself. */
+/** Returns the requested goals. If the request has neither goals nor tasks, returns the goals that run by default (`unasked`). */
 export function wantedGoals(
   request: RunRequest,
   hasTasks: boolean,
@@ -48,7 +51,7 @@ export async function planGoalPrograms(
 ): Promise<Outcome<GoalPlan>> {
   const { opened, tree, request } = at;
   if (wanted.length === 0) return { ok: true, value: NOTHING };
-  // The top's own: what the others say is heeded when a probe looks at the files themselves.
+  // Only the top-level .gitattributes is read here. Nested ones are applied later, when a probe inspects the files.
   const compiled = compiledAmong(tree.treeFiles);
   const linguist = linguistOf([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
   const scene: Omit<GoalScene, 'argument'> = {
@@ -84,7 +87,10 @@ export async function planGoalPrograms(
   return { ok: true, value: all };
 }
 
-/** Adds `added` to `earlier`. A program that the run already has is taken once; a different one of the same name is an error. */
+/**
+ * Appends `added` to `earlier`. A program that the run already has is skipped, and a different one with the same name is an
+ * error.
+ */
 function merged<T extends { readonly name: string }>(
   kind: string,
   ofRun: readonly T[],

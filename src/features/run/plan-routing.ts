@@ -1,4 +1,7 @@
-/** The routing of a run that is being prepared: its settings, its critical tasks, and the agent that each task would go to first. */
+/**
+ * Prepares the routing of a run, which decides the agent for each task: its settings, its critical tasks, and the agent that each
+ * task would go to first. The optional senior agent takes over tasks that the others have failed.
+ */
 import type { work } from '../../core/contracts/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -12,14 +15,14 @@ import type { AgentChoice, PlannedTask, Prepared, RunRequest } from './types.ts'
 
 const UNMATCHED_SHOWN = 20;
 
-/** The senior agent is one of the run's agents. It is added unless `agents` has one of its name. */
+/** Returns the run's agents, including the senior agent unless one already has its name. */
 export function withSenior({ agents, senior }: RunRequest): readonly AgentChoice[] {
   return senior === undefined || agents.length === 0 || agents.some(({ name }) => name === senior.name)
     ? agents
     : [...agents, senior];
 }
 
-/** A run with one agent and no senior agent has nothing to route. `agents` are those of `withSenior`. */
+/** Validates the routing settings. A run with one agent and no senior agent gets none. `agents` are those of `withSenior`. */
 export function planRouting(
   request: RunRequest,
   agents: readonly work.AgentSpec[],
@@ -28,7 +31,7 @@ export function planRouting(
   const { routing: strategy = 'reputation', senior } = request;
   if (!ROUTING_STRATEGIES.includes(strategy))
     return refuse('usage', `"${strategy}" is not a routing strategy`, [], `use one of ${ROUTING_STRATEGIES.join(', ')}`);
-  if (agents.length === 0) return { ok: true, value: {} }; // a plan needs none; `run` asks for one before it starts anything
+  if (agents.length === 0) return { ok: true, value: {} }; // planning needs no agent; `skein run` requires one before it starts
   const [unmatched, ...others] = tasks.flatMap((task) => whyNobodyCan(agents, task) ?? []);
   if (unmatched !== undefined) {
     const more = others.length > UNMATCHED_SHOWN ? [`and ${others.length - UNMATCHED_SHOWN} more tasks`] : [];
@@ -42,7 +45,10 @@ export function planRouting(
   return { ok: true, value: { routing: { strategy, senior: { agent: senior.name, reserved } } } };
 }
 
-/** Every plan has a longest path. It is critical only if it is a chain of tasks, or one task that is longer than all others. */
+/**
+ * Marks the tasks on the critical path. Every plan has a longest path, but it counts only if it has several tasks, or one task
+ * whose given estimate exceeds all others.
+ */
 export function markCritical(tasks: readonly work.TaskSpec[], { criticalPath, rows }: Plan): work.TaskSpec[] {
   const longest = rows.find(({ id }) => id === criticalPath[0]);
   const standsOut =
@@ -51,7 +57,10 @@ export function markCritical(tasks: readonly work.TaskSpec[], { criticalPath, ro
   return tasks.map((task) => (critical.has(task.id) ? { ...task, critical: true } : task));
 }
 
-/** By what is known before the run. The run itself also learns from its own attempts. */
+/**
+ * Returns a function that predicts a task's first agent from what is known before the run. The actual choice may differ as the
+ * run learns from its attempts.
+ */
 export function firstRoutes(spec: Prepared['spec']): (task: work.TaskSpec, order: number) => Pick<PlannedTask, 'route'> {
   const estimates = new Estimates(spec.agents, []);
   return (task, order) => {

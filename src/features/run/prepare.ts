@@ -1,5 +1,5 @@
 /**
- * Decides everything about a run before anything starts: tasks, agents, checks, order, limits. Reads the repository's commit, not
+ * Prepares a run before anything starts: its tasks, agents, checks, order and limits. It reads the repository's commit and not
  * its working tree, because that is what agents and checks will see.
  */
 import { stat } from 'node:fs/promises';
@@ -39,12 +39,15 @@ import { placeOfRun, placeTasks } from './task-directories.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 
-/** Goals look for work until they are stopped. A task list ends by itself, within its attempt and cost limits. */
+/**
+ * The default time limit of a run with goals, which look for work until they are stopped. A task list ends by itself and has
+ * none.
+ */
 const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
-const ATTEMPTS = 3; // same agent twice, then another one
-export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // what a coding agent with its tools was seen to take
+const ATTEMPTS = 3; // two by the same agent, then one by another
+export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
 
-/** Their programs report tokens or nothing. */
+/** The output formats of agent programs that report no cost, only tokens or nothing. */
 const SAY_NO_COST: readonly work.AgentSpec['usage'][] = [
   'none',
   'codex-jsonl',
@@ -125,7 +128,7 @@ export async function prepare(
     tree,
     request,
     checks: detected.checks,
-    agents: agents.value.slice(0, request.agents.length), // without a reserved senior agent
+    agents: agents.value.slice(0, request.agents.length), // excludes a senior agent that is reserved for escalations
     sandbox: sandbox.mode,
   });
   if (!goalPlan.ok) return goalPlan;
@@ -151,7 +154,7 @@ export async function prepare(
     costMax: request.costMax,
     ...changedAllowances(usualAllowances(request.costMax), request.allowances ?? NOTHING_SAID, request.costMax),
   };
-  // Without any agent the names of wanted ones are for later: what is shown and rehearsed is the work.
+  // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures } = await fromRuns(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: agents.value, checks, limits, durations, ...routing.value });
@@ -241,7 +244,7 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
   return check === 'dependencies' ? `${cause}: ${todo}` : `check ${check} cannot run: ${cause}; ${todo}`;
 }
 
-/** Whoever takes up a task that an earlier run left open hears why. */
+/** Appends to a task's text why an earlier run's attempt at it was rejected. */
 function warned({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
   const failure = failures.get(id);
   return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was rejected: ${failure}`.trim() };
@@ -266,7 +269,10 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
   return { ok: true, value: agents };
 }
 
-/** A cap on money under which somebody works whose cost nobody will know is none. */
+/**
+ * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because it could not be
+ * enforced.
+ */
 function pricelessAgent(agents: readonly work.AgentSpec[], { costMax, allowances = NOTHING_SAID }: RunRequest): Problem | null {
   const capOf = (agent: string): number | null =>
     costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
@@ -283,7 +289,7 @@ function pricelessAgent(agents: readonly work.AgentSpec[], { costMax, allowances
 }
 
 function agentProblem(tasks: readonly work.TaskSpec[], agents: readonly work.AgentSpec[], request: RunRequest): Problem | null {
-  if (agents.length === 0) return null; // a plan needs none; `run` asks for one before it starts anything
+  if (agents.length === 0) return null; // planning needs no agent; `skein run` requires one before it starts
   const known = new Set(agents.map((agent) => agent.name));
   const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
   if (wanted === undefined) return null;
@@ -297,14 +303,16 @@ function agentProblem(tasks: readonly work.TaskSpec[], agents: readonly work.Age
   };
 }
 
-// What the shell itself knows, and what may stand before a program's name.
+// Shell builtins and keywords, which need not be on the PATH.
 const SHELL_WORDS = new Set(
   '. : [ ! { } alias bg break case cd command continue do done elif else esac eval exec exit export false fg fi for getopts hash if jobs kill let local printf pwd read readonly return set shift source test then time times trap true type typeset ulimit umask unalias unset until wait while echo'.split(
     ' ',
   ),
 );
 
-/** A shell line whose program is nowhere is said before anything starts. A line that only a shell can read is left to the shell. */
+/**
+ * Returns a problem if the program of a shell agent does not exist. A command that is too complex to parse is left to the shell.
+ */
 async function absentProgram(
   agents: readonly work.AgentSpec[],
   at: { readonly committed: ReadonlySet<string>; readonly path: string; readonly cwd: string },
@@ -360,7 +368,10 @@ function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   };
 }
 
-/** `build1:app` is the clone in `app` on the host `build1`, as `ssh` knows it. */
+/**
+ * Returns the command that starts a remote worker. `build1:app` means the clone in `app` on the SSH host `build1`, and anything
+ * else is used as the command itself.
+ */
 export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
   if (host === undefined) return machine;
@@ -395,7 +406,7 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
       source: 'used by goals',
     });
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
-    if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
+    if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
     const flag = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
     commands.push({
       what: 'agent',

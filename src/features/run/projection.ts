@@ -1,4 +1,7 @@
-/** The latest value of every committed record of a run, for surfaces: fed only after a commit is durable, read without asking the room. */
+/**
+ * A read model of a run with the latest value of each committed record. It is updated only after a commit is durable, so commands
+ * and reports can read it without querying the actor.
+ */
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import * as work from '../../core/contracts/work.ts';
@@ -8,9 +11,10 @@ export class RunProjection {
   #run: work.RunRecord | null = null;
   #tasks = new Map<string, work.TaskRecord>();
   #probes = new Map<string, work.ProbeRecord>();
-  /** Grows with every change; equal numbers mean equal views. */
+  /** Incremented on every change, so equal values mean equal views. */
   changes = 0;
 
+  /** Applies committed writes. If `loaded`, they are the complete set of records and replace the current state. */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
       this.#run = null;
@@ -31,7 +35,7 @@ export class RunProjection {
     return this.#run?.phase;
   }
 
-  /** null until a run was begun. */
+  /** Returns the current view, or null if the run has not started. */
   view(): RunView | null {
     if (this.#run === null) return null;
     const inOrder = <T extends { readonly order: number }>(rows: Map<string, T>): T[] =>
@@ -40,7 +44,7 @@ export class RunProjection {
   }
 }
 
-/** What these records come to; null where no run began. Throws `StoreError` where one of them is damaged. */
+/** Builds a view from stored records, or returns null if no run has started. Throws `StoreError` if a record is damaged. */
 export function viewOf(records: readonly RecordWrite[]): RunView | null {
   const projection = new RunProjection();
   projection.apply(records, true);
@@ -52,14 +56,17 @@ function put<T>(rows: Map<string, T>, key: string, record: T | null): void {
   else rows.set(key, record);
 }
 
-/** Whoever has the file can write anything in it: what is not even the record of this name is damage, and said so. */
+/**
+ * Parses a stored record. The file could contain anything, so a value that does not match its table and key is reported as
+ * corrupt.
+ */
 function recordOf(table: string, key: string, value: string): unknown {
   try {
     const record = JSON.parse(value) as Partial<work.TaskRecord> & { readonly spec: Record<string, unknown> };
     const { id, run, name } = record.spec;
     if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) return record;
   } catch {
-    // it is none
+    // reported as corrupt below
   }
   throw new StoreError('corrupt', `the record of ${table} ${key} is damaged`);
 }

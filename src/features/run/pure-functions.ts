@@ -1,9 +1,12 @@
-/** What runs on a thread of its own, by the names of its exports: rules of rooms that read much and touch nothing. */
+/**
+ * The module of a worker thread that runs the CPU-heavy, side-effect-free screening of diffs off the host's event loop. The
+ * thread calls these functions by their export names.
+ */
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { type Change, screen as screenChange, type Screening } from './core/screening/screen.ts';
 
 export interface ScreenQuestion extends Omit<Change, 'patch'> {
-  /** UTF-8. */
+  /** The diff, encoded as UTF-8. */
   readonly patch: Uint8Array;
   readonly claims: readonly string[];
   readonly use: CheckUse | null;

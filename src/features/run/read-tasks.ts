@@ -1,4 +1,4 @@
-/** The tasks of a run, from its task file or folder, its `-m` messages and the tasks that a program gives. */
+/** Reads the tasks of a run from its task file or folder, its `-m` messages, and the tasks passed through the API. */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -15,11 +15,14 @@ export interface Tasks {
   readonly notes: readonly string[];
 }
 
-const BYTES_MAX = 128 * 1024 * 1024; // above what the parser takes in any encoding, and below what a string can hold
+const BYTES_MAX = 128 * 1024 * 1024; // more than the parser accepts in any encoding, and less than a string can hold
 const FILES_MAX = 2 * TASKS_MAX;
 const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
-/** `otherIds`: tasks of a live run that those of the file may need. `directory`: the run's, relative to the top of the repository. */
+/**
+ * Reads all tasks of a request. `otherIds` are the tasks of a live run on which those in the file may depend. `directory` is the
+ * run's working directory, relative to the top of the repository.
+ */
 export async function readTasks(
   request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> & Pick<ReadOptions, 'hasStableIds'>,
   otherIds: readonly string[] = [],
@@ -101,7 +104,7 @@ export async function readTasks(
   return { ok: true, value: { list, notes } };
 }
 
-/** Stops at the limit, so that a pipe or a device that never ends is refused too. */
+/** Reads up to `BYTES_MAX`, so that an endless pipe or device is rejected too. */
 async function readBounded(source: string | AsyncIterable<Buffer | string>): Promise<Buffer | TaskProblem> {
   const tooLarge = { line: 0, what: `the file has more than ${BYTES_MAX} bytes`, todo: 'split it into several runs' };
   if (typeof source === 'string' && (await stat(source)).size > BYTES_MAX) return tooLarge;
@@ -116,7 +119,10 @@ async function readBounded(source: string | AsyncIterable<Buffer | string>): Pro
   return Buffer.concat(chunks);
 }
 
-/** The Markdown files of a folder. Backlog.md keeps them in `tasks`, and those that others may still depend on in `completed` beside it. */
+/**
+ * Reads the Markdown files of a folder. The Backlog.md tool keeps them in `tasks`, and finished ones that may still be
+ * dependencies in `completed`.
+ */
 function readFolder(path: string): FolderFile[] | TaskProblem {
   const isFolder = (name: string): boolean => statSync(join(path, name), { throwIfNoEntry: false })?.isDirectory() === true;
   const tasks = isFolder('tasks') ? 'tasks' : '.';
@@ -148,7 +154,7 @@ function readFolder(path: string): FolderFile[] | TaskProblem {
   return files;
 }
 
-/** A task file in any supported format and encoding. */
+/** Parses a task file in any supported format and encoding. */
 export async function parseTaskFile(
   bytes: Buffer,
   fileName: string,
@@ -167,7 +173,7 @@ export async function parseTaskFile(
   return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
 }
 
-/** The text of a file that a user saved, or null for a binary file. */
+/** Decodes a text file in its detected encoding, or returns null for a binary file. */
 export function decodeText(bytes: Buffer): { readonly text: string; readonly encoding: string } | null {
   const encoding = encodingOf(bytes);
   if (encoding === null) return null;
@@ -176,7 +182,10 @@ export function decodeText(bytes: Buffer): { readonly text: string; readonly enc
   return { text: new TextDecoder(encoding).decode(hasEndMark ? bytes.subarray(0, -1) : bytes), encoding };
 }
 
-/** PowerShell's `>` writes UTF-16, and Excel's CSV is in the Windows code page. Null for a binary file. */
+/**
+ * Detects the encoding, or returns null for a binary file. PowerShell's `>` writes UTF-16, and Excel's CSV uses the Windows code
+ * page.
+ */
 function encodingOf(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
   const [a, b, c, d] = bytes;
   if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32

@@ -1,11 +1,11 @@
 /**
- * A rehearsal: the plan of a run played through the real room `work` on the simulated runtime, in virtual time, with a stated model of
- * agents and checks instead of agents and checks. It says how long, how many attempts and how much to expect before anybody is paid.
- * Nothing in it was done: no process, no file, no clock, and no task is ever called done. The same input gives the same answer.
+ * A rehearsal runs a plan through the real `work` actor on the simulated runtime, in virtual time, with a statistical model in
+ * place of agents and checks. It predicts the duration, the number of attempts and the cost before any money is spent. It starts
+ * no process and touches no file, and the same input always gives the same result.
  *
- * Modelled: clone and setup, an attempt's time (log-normal), attempts that fail or are refused and are made again, the landing queue with
- * `checksMax` gates of measured or assumed length. Not modelled: conflicts between tasks, checks that disturb each other, endpoints that
- * throttle. Those only make it longer.
+ * It models cloning and setup, log-normal attempt durations, retries of failed and rejected attempts, and the landing queue with
+ * `checksMax` check slots ("gates"). It does not model merge conflicts, checks that interfere with each other, or rate limits,
+ * which can only make a run longer.
  */
 import { work } from '../../core/contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../../core/kernel/index.ts';
@@ -25,13 +25,13 @@ import { WorkRoom } from './core/index.ts';
 import { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
 import type { Prepared } from './types.ts';
 
-/** What half, and nine tenths, of the runs stay within. */
+/** The median and the 90th percentile over the simulated runs. */
 export interface Spread {
   readonly p50: number;
   readonly p90: number;
 }
 
-/** What half, and nine tenths, of the runs reach. */
+/** The values that 50% and 90% of the simulated runs reach: the median and the 10th percentile. */
 export interface AtLeast {
   readonly p50: number;
   readonly p10: number;
@@ -39,40 +39,46 @@ export interface AtLeast {
 
 export interface Rehearsal {
   readonly mode: 'rehearsal';
-  /** Virtual runs behind the figures. */
+  /** The number of simulated runs. */
   readonly runs: number;
   readonly model: RehearsalModel;
-  /** All checks of one landing, one after another, and how much of that was measured. */
+  /**
+   * The total duration of the checks for one landing, how many of them were measured by an earlier run, and how many there are.
+   */
   readonly gate: { readonly ms: number; readonly measured: number; readonly checks: number };
   readonly tasks: number;
   readonly agentsAtOnce: number;
-  /** Without a time box. */
+  /** The duration of the run without a time limit. */
   readonly makespanMs: Spread;
   readonly attempts: Spread;
-  /** Tasks that would end on the branch; the others would be left to a person. */
+  /** The number of tasks that would land. The others would be given up. */
   readonly wouldLand: AtLeast;
-  /** Those of them that would be there when the time box ends. */
+  /** The number of tasks that would land within the time limit. */
   readonly wouldLandInTime: AtLeast;
-  /** Micro-units for all attempts; null = unknown. */
+  /** The cost of all attempts in micro-units, or null if it is unknown. */
   readonly cost: { readonly low: number; readonly high: number } | null;
-  /** Middle makespan by agents at once. */
+  /** The median duration for each number of concurrent agents. */
   readonly byAgents: readonly { readonly agents: number; readonly makespanMs: number }[];
-  /** More agents than this would end it less than a tenth sooner. */
+  /** The largest useful number of agents. More would shorten the run by less than 10%. */
   readonly agentsThatPay: number;
 }
 
 export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
 
-const TASKS_MAX = 100; // beyond it a rehearsal would take longer than a person waits for an answer
-const WORK_MS = 300; // of this processor, for all runs with the agents asked for; as much again for the other numbers of agents
+const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
+const WORK_MS = 300; // CPU time for the runs with the requested agent count; the other counts together get the same again
 const RUNS_MAX = 25;
 const RUNS_MIN = 3;
+/** More agents pay off only if they cut the duration to this fraction. */
 const PAYS_SHARE = 0.9;
 const TIME_MAX: Millis = 400 * 24 * 60 * 60_000;
 const CLONE_MS = 500;
 const GIT_MS = 20;
 
-/** `measured`: ms of each check by name, from an earlier run. Pure; at most about a second. */
+/**
+ * Simulates the prepared run, which takes at most about a second. `measured` has each check's duration in milliseconds from an
+ * earlier run.
+ */
 export function rehearse(
   prepared: Prepared,
   measured: Readonly<Record<string, number>>,
@@ -89,13 +95,13 @@ export function rehearse(
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
 
   const sizes = sizesOf(tasks.length, limits.agentsMax);
-  const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // as measured: one virtual run takes about this
+  const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // fitted to the measured CPU time of one simulated run
   const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(WORK_MS / runMs)));
   const few = Math.max(1, Math.min(runs, Math.floor(WORK_MS / runMs / sizes.length)));
   const play = (agentsMax: number, count: number): Played[] =>
     Array.from({ length: count }, (_, n) => playOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`));
   const all = play(limits.agentsMax, runs);
-  // The same draws for every number of agents: what differs is the number alone.
+  // Use the same seeds for every agent count, so that only the count differs.
   const byAgents = sizes.map((agents) => ({
     agents,
     makespanMs: spread((agents === limits.agentsMax ? all.slice(0, few) : play(agents, few)).map(({ endedAt }) => endedAt)).p50,
@@ -125,13 +131,15 @@ export function rehearse(
   };
 }
 
-/** 1, 2, 4, ... up to what there is to do, in larger steps where a run takes long, and the number that the run would have. */
+/**
+ * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long lists), and the run's own count.
+ */
 function sizesOf(tasks: number, agentsMax: number): number[] {
   const sizes = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
   return [...new Set([...sizes, Math.min(agentsMax, tasks)])].toSorted((a, b) => a - b);
 }
 
-/** The smallest value that this share of the runs stays within. */
+/** Returns the nearest-rank percentile, where `share` is between 0 and 1. */
 function within(share: number, values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   return Math.round(sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0);
@@ -145,10 +153,10 @@ function atLeast(values: readonly number[]): AtLeast {
   return { p50: within(0.5, values), p10: within(0.1, values) };
 }
 
-// ---- one virtual run ------------------------------------------------------------------------------------------------
+// ---- one simulated run ----------------------------------------------------------------------------------------------
 
 interface Played {
-  /** From the start of the run. */
+  /** Measured from the start of the run. */
   readonly endedAt: Millis;
   readonly attempts: number;
   readonly landed: readonly Millis[];
@@ -173,7 +181,7 @@ function playOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model
     ...prepared.spec,
     run: '1',
     branch: 'refs/heads/skein/1',
-    // What a task says is not played: left out, because every record of it is written many times.
+    // Task texts do not affect the simulation, and dropping them makes the many record writes cheaper.
     tasks: prepared.spec.tasks.map((task) => ({
       ...task,
       title: task.id,
@@ -190,7 +198,7 @@ function playOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model
     sandbox: 'none',
     limits: { ...limits, wallTime: TIME_MAX, costMax: null },
   };
-  // Crash at step 0 = no faults at all.
+  // `crashAtStep: 0` disables all fault injection.
   simulate({ seed, crashAtStep: 0, storm: TIME_MAX }, (simulation) => (stage = new Stage(simulation, spec, gateMs, model)));
   return stage!.played();
 }
@@ -200,18 +208,21 @@ const REALM = 'rehearsal';
 
 type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
 
-/** The world outside the room, reduced to time and luck. A tree is the set of changes in it. */
+/**
+ * Simulates the activities of the run's actor, each as a delay and a random outcome. A git tree is modelled as the set of changes
+ * in it.
+ */
 class Stage implements Scenario {
   readonly #simulation: Simulation;
   readonly #spec: work.RunSpec;
   readonly #gateMs: number;
   readonly #model: RehearsalModel;
   readonly #host: SimHost;
-  /** Commit or change -> the attempts whose work is in it. */
+  /** Maps each simulated commit to the attempts whose changes it contains. */
   readonly #trees = new Map<string, readonly string[]>();
   readonly #flawed = new Set<string>();
   readonly #landed: Millis[] = [];
-  /** When each gate is free. */
+  /** The time at which each check slot becomes free. */
   readonly #gates: Millis[];
   #attempts = 0;
   #run: work.RunRecord | null = null;
@@ -256,7 +267,7 @@ class Stage implements Scenario {
     return { endedAt, attempts: this.#attempts, landed: this.#landed };
   }
 
-  /** Its host never starts again, so its records are not written. */
+  /** Creates the actor. Its host never restarts, so records are not stored, and only the run record is captured. */
   #room(): Room {
     const room: Room = new WorkRoom();
     const handle = room.handle.bind(room);
@@ -290,7 +301,7 @@ class Stage implements Scenario {
     return { status: 'done', value };
   }
 
-  /** Twice, as a real one; side by side where there are two gates. */
+  /** The baseline checks run twice, as in a real run, and concurrently if there are at least two check slots. */
   *#baseline(random: Random): Steps<work.BaselineResult> {
     const rounds = this.#gates.length > 1 ? 1 : 2;
     yield { at: 'checked', wait: CLONE_MS + this.#setup() + rounds * this.#gate(random) };
@@ -331,7 +342,7 @@ class Stage implements Scenario {
     return this.#after(GIT_MS, { ok: true, commit, tree: commit });
   }
 
-  /** Waits for a gate; a tree with a flawed change in it is red. */
+  /** Waits for a check slot and runs the checks. They fail if the tree contains a flawed change. */
   *#check({ task, tree, taskChecks }: work.CheckPayload, random: Random): Steps<work.CheckResult> {
     const now = this.#simulation.now;
     const gate = this.#gates.indexOf(Math.min(...this.#gates));
@@ -341,7 +352,7 @@ class Stage implements Scenario {
     try {
       yield { at: 'checked', wait: ends - now };
     } finally {
-      // Ended from outside: nobody has queued behind it, so the gate is free at once.
+      // If the check was cancelled and no other is queued behind it, its slot is free at once.
       if (this.#gates[gate] === ends) this.#gates[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
     }
     const bad = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
@@ -352,7 +363,7 @@ class Stage implements Scenario {
 
   *#land({ commit }: work.LandPayload): Steps<work.LandResult> {
     yield { at: 'moved', wait: GIT_MS };
-    // One move may carry a chain of changes.
+    // One update of the branch may land several changes.
     const landed = this.#trees.get(commit)?.length ?? 0;
     while (this.#landed.length < landed) this.#landed.push(this.#simulation.now);
     return { status: 'done', value: { ok: true, commit, already: false } };
@@ -374,9 +385,9 @@ class Stage implements Scenario {
 }
 
 const BLOB = { sha256: '0'.repeat(64), bytes: 0 };
-const P90 = 1.2816; // the standard normal value that nine tenths stay below
+const P90 = 1.2816; // the 90th percentile of the standard normal distribution
 
-/** Median 1; nine of ten draws are at most `times`. Box and Muller. */
+/** Draws a log-normal value with median 1 and 90th percentile `times`, using the Box-Muller transform. */
 function logNormal(random: Random, times: number): number {
   const normal = Math.sqrt(-2 * Math.log(1 - random.unit())) * Math.cos(2 * Math.PI * random.unit());
   return Math.exp((Math.log(times) / P90) * normal);
