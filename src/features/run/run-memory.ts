@@ -1,8 +1,10 @@
 /**
- * What runs leave behind for the next one: how long checks, agents and tasks took, who finished what, and why a task was refused.
- * A fact is one memory that later runs correct, not one more for each run; it is only used for the same check, agent or task, so a
- * repository that changed since is not judged by it, and it is forgotten after a month. Planning reads committed records and opens
- * nothing; what runs said is handed to memory when the next run has begun, or when somebody asks memory.
+ * Stores facts from finished runs in the repository's memory, for planning later runs: how long checks, agents and tasks took,
+ * which agent finished a task, and why a task was rejected.
+ *
+ * Each fact is one memory entry, which later runs revise. It applies only to the same check, agent or task text, and is ignored
+ * after 30 days. Planning reads the committed records without opening the memory. Facts are written when the next run starts, or
+ * when the memory is queried.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -19,26 +21,26 @@ import type { RunView } from './types.ts';
 const TAG = 'skein run';
 const SPEAKER = `agent:${MEMORY_REALM}/skein`;
 const USED_FOR_MS = 30 * 86_400_000;
-const RUNS_MAX = 5; // the newest that memory has not heard of; older ones say nothing new
-const TASKS_MAX = 32; // of one run, the longest first
+const RUNS_MAX = 5; // only the newest runs are learned from; older ones would be overwritten anyway
+const TASKS_MAX = 32; // per run, the longest first
 const FAILURE_CHARS_MAX = 600;
 
-/** One thing that a run showed. `about` says of what, so that the next run finds and corrects it. */
+/** One fact from a run. `about` is its subject, such as `check npm test`, by which a later run finds and revises it. */
 export interface RunFact {
   readonly about: string;
   readonly ms: number;
   readonly text: string;
-  /** Why it was refused, where nobody finished it. */
+  /** For a task that did not land, why its last attempt failed. Otherwise ''. */
   readonly failure: string;
 }
 
 export interface FromRuns {
   readonly durations: Durations;
-  /** By task: why the last one who tried was refused. */
+  /** Why the last attempt failed, by task id. */
   readonly failures: ReadonlyMap<string, string>;
 }
 
-/** Pure: what a finished run is worth remembering for. */
+/** Extracts the facts of a finished run. */
 export function factsOf({ run, tasks }: RunView): readonly RunFact[] {
   const facts: RunFact[] = [];
   const took = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`);
@@ -69,7 +71,7 @@ export function factsOf({ run, tasks }: RunView): readonly RunFact[] {
   return [...facts, ...tried.toSorted((a, b) => b.ms - a.ms).slice(0, TASKS_MAX)];
 }
 
-/** Runs until now are not remembered again, although their records are still here. */
+/** Erases the memory, and marks all existing runs as learned, so that their facts are not stored again from their records. */
 export async function forgetRuns(repository: string): Promise<void> {
   const { home } = placesOf(repository);
   (await import('../memory/open.ts')).forgetMemory({ home });
@@ -80,7 +82,7 @@ export async function forgetRuns(repository: string): Promise<void> {
   await writeFile(forgottenIn(home), String(last));
 }
 
-/** What is known for these tasks. Never fails: a plan without memory is a plan. */
+/** Returns the known durations and failures for planning these tasks. Never rejects, because a plan does not need them. */
 export async function fromRuns(repository: string, tasks: readonly work.TaskSpec[]): Promise<FromRuns> {
   const known = new Map<string, RunFact>();
   try {
@@ -88,7 +90,7 @@ export async function fromRuns(repository: string, tasks: readonly work.TaskSpec
     for (const each of facts) known.set(each.about, each);
     for (const { view } of await finishedRuns(repository, lastRun)) for (const each of factsOf(view)) known.set(each.about, each);
   } catch {
-    return { durations: {}, failures: new Map() }; // what cannot be read now says nothing; `skein memory` names the cause
+    return { durations: {}, failures: new Map() }; // `skein memory` reports why the memory cannot be read
   }
   const named = (kind: string): Record<string, number> =>
     Object.fromEntries(
@@ -108,7 +110,7 @@ export async function fromRuns(repository: string, tasks: readonly work.TaskSpec
   };
 }
 
-/** Hands over what finished runs showed and memory has not heard yet. Answers how many runs that were. */
+/** Stores the facts of the finished runs that have not been learned yet, and returns how many runs those were. */
 export async function rememberRuns(repository: string): Promise<number> {
   const { home } = placesOf(repository);
   const { lastRun } = await rememberedFacts(repository);
@@ -129,7 +131,7 @@ export async function rememberRuns(repository: string): Promise<number> {
   }
 }
 
-/** Otherwise erasing the memories of the newest run would make it look as if it had not been learned from. */
+/** Records the newest learned run in a file. Without it, erasing that run's memory entries would cause it to be learned again. */
 async function markLearned(home: string, run: number): Promise<void> {
   if (run <= Number(await readFile(forgottenIn(home), 'utf8').catch(() => '0'))) return;
   await writeFile(forgottenIn(home), String(run));
@@ -154,7 +156,7 @@ async function remember(opened: Memory, run: string, facts: readonly RunFact[]):
 async function rememberedFacts(repository: string): Promise<{ readonly facts: readonly RunFact[]; readonly lastRun: number }> {
   const { home } = placesOf(repository);
   const forgotten = Number(await readFile(forgottenIn(home), 'utf8').catch(() => '0'));
-  if (!hasMemory(home)) return { facts: [], lastRun: forgotten }; // and nothing of it is loaded
+  if (!hasMemory(home)) return { facts: [], lastRun: forgotten }; // avoids loading the memory module
   const { committedRecords } = await import('../memory/open.ts');
   const engrams = committedRecords({ home })
     .filter(({ table }) => table === memory.ENGRAM_TABLE)
@@ -170,7 +172,7 @@ async function rememberedFacts(repository: string): Promise<{ readonly facts: re
   return { facts, lastRun: Math.max(forgotten, ...runs) };
 }
 
-/** Oldest first. */
+/** Returns the finished runs among the newest ones with a number above `after`, oldest first. */
 async function finishedRuns(
   repository: string,
   after: number,
@@ -187,7 +189,7 @@ async function finishedRuns(
   });
 }
 
-/** Oldest first. */
+/** Returns the numbers of all runs in ascending order. */
 async function runNumbers(home: string): Promise<readonly number[]> {
   const names = await readdir(join(home, 'runs')).catch(() => [] as string[]);
   return names
@@ -200,7 +202,7 @@ function forgottenIn(home: string): string {
   return join(home, 'memory', 'runs-forgotten');
 }
 
-/** The same words are the same task; a number in a list is not. */
+/** Returns the subject of a task's fact. It hashes the title and text, because an id may mean another task in another list. */
 function aboutTask({ title, text }: Pick<work.TaskSpec, 'title' | 'text'>): string {
   return `task ${createHash('sha256').update(`${title}\n${text}`).digest('hex').slice(0, 16)}`;
 }

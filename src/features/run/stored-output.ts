@@ -1,4 +1,7 @@
-/** Transcripts for attempts that have no transcript file, such as those of Skein 0.1.0. The journal names the output of each agent. */
+/**
+ * Rebuilds a transcript for an attempt that has no transcript file, such as one from Skein 0.1.0. It uses the agent's stored
+ * output, which the run's journal refers to.
+ */
 import type { work } from '../../core/contracts/index.ts';
 import { rebuildTranscript } from './adapters/agents/transcript/rebuild.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
@@ -9,7 +12,7 @@ import type { TranscriptEvent } from './transcripts.ts';
 
 export interface Rebuilt {
   readonly events: readonly TranscriptEvent[];
-  /** What the events lack, or why there are none. */
+  /** What is missing from the events, or why there are none. */
   readonly note: string;
 }
 
@@ -39,7 +42,7 @@ export function storedOutput(
   };
 }
 
-/** By task, oldest first. */
+/** Returns the agents' results from the journal by task id, oldest first. */
 function agentResults(store: string): Map<string, { result: work.AgentResult; at: number }[]> {
   const results = new Map<string, { result: work.AgentResult; at: number }[]>();
   for (const { input, at } of readJournal(store).flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs))) {

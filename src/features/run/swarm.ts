@@ -1,8 +1,14 @@
-/** Whether several agents at once pay for the tasks that a run has found, by what its own checks were measured to take. Pure. */
+/**
+ * Estimates whether parallel agents (a "swarm") pay off for the tasks that a run found itself, using the measured durations of
+ * its checks.
+ */
 import { makePlan } from './core/plan.ts';
 import type { RunView, SwarmView } from './types.ts';
 
-/** null where a person gave the tasks (the plan said it before the run began), and where nothing was found that an agent may do. */
+/**
+ * Returns the estimate, or null if the run has found no task for an agent. User-written tasks are left out, because their plan
+ * was shown before the run.
+ */
 export function swarmOf({ run, tasks }: RunView): SwarmView | null {
   const found = tasks.filter((task) => !task.spec.given && (task.spec.rivals.length > 0 || task.attempts.length > 0));
   if (found.length === 0 || run.baseline === null) return null;

@@ -1,4 +1,4 @@
-/** Splits the CSV of a task list into rows that know their line. */
+/** Splits a task list in CSV into rows, each with its line number. */
 import { CsvError, parse } from 'csv-parse/sync';
 import { RECORDS_MAX } from './core/task-list/draft.ts';
 import type { CsvReader } from './core/task-list/task-file.ts';
@@ -29,7 +29,7 @@ export const readCsv: CsvReader = (text, delimiter) => {
   return rows;
 };
 
-/** Counts the rows that are not empty, many times faster than the parser reads them. */
+/** Checks the number of non-empty rows with a scan that is many times faster than the parser. */
 function hasTooManyRows(text: string, delimiter: string): boolean {
   let [rows, isEmpty, startsCell] = [0, true, true];
   for (let i = 0; i < text.length && rows <= RECORDS_MAX; i++) {
@@ -38,7 +38,7 @@ function hasTooManyRows(text: string, delimiter: string): boolean {
     else if (char !== ' ') {
       if (isEmpty) rows++;
       [isEmpty, startsCell] = [false, char === '"' && startsCell];
-      // After a closing quote, another one reopens the value.
+      // Skip to the closing quote. A quote directly after it is an escaped one, and reopens the value.
       if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;
     }
   }

@@ -1,4 +1,7 @@
-/** Checks the working directories of a run and its tasks against the commit, and says where the agents will work. */
+/**
+ * Validates the working directories of a run and its tasks against the commit, and adds notes that tell the user where the agents
+ * will work. A task's "claims" are the globs of the paths that it may change.
+ */
 import { realpath } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
@@ -10,11 +13,11 @@ import type { RunRequest } from './types.ts';
 const DIRECTORY_MAX = 1024;
 const SHOWN_MAX = 5;
 
-/** Both are relative to the top of the repository; '' is the top. */
+/** The directories of a run. Both are relative to the top of the repository, which is ''. */
 export interface RunPlace {
   /** The working directory of tasks that name none. */
   readonly directory: string;
-  /** Where the user started the run, unless they named a directory. */
+  /** The directory in which the user started the run, or '' if they named a working directory. */
   readonly startedIn: string;
 }
 
@@ -31,7 +34,7 @@ export async function placeOfRun(request: Pick<RunRequest, 'cwd' | 'directory'>,
   );
 }
 
-/** `files`: the paths of the commit that agents start from. */
+/** Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. */
 export function placeTasks(
   tasks: readonly work.TaskSpec[],
   { directory, startedIn }: RunPlace,
@@ -43,7 +46,7 @@ export function placeTasks(
     if (name === '') continue;
     const isCommitted = files.some((file) => file.startsWith(`${name}/`));
     const blocking = isCommitted ? undefined : files.find((file) => `${name}/`.startsWith(`${file}/`));
-    // A task that waits for another may work in a directory which that one creates.
+    // A task with dependencies may work in a directory that one of them creates.
     const first = isCommitted ? undefined : own.find(({ needs }) => needs.length === 0 || blocking !== undefined);
     if (first !== undefined)
       return refuse(
@@ -77,7 +80,7 @@ export function placeTasks(
   };
 }
 
-/** Claims that match a file only when they are read from the directory in which the run was started. */
+/** Returns notes about claims that match a file only relative to the directory in which the run was started. */
 function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, files: readonly string[]): string[] {
   const nearby = files.flatMap((file) => (file.startsWith(`${startedIn}/`) ? file.slice(startedIn.length + 1) : []));
   const notes: string[] = [];
@@ -90,7 +93,7 @@ function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, fil
   return notes.slice(0, SHOWN_MAX);
 }
 
-/** Null for a path outside the working tree. */
+/** Returns `path` relative to `top`, or null if it is outside the working tree. */
 async function below(top: string, path: string): Promise<string | null> {
   const real = (one: string): Promise<string> => realpath(one).catch(() => one);
   const found = relative(await real(top), await real(path));

@@ -1,4 +1,7 @@
-/** The transcripts of a run, read from its directory by any process, also while they are written. */
+/**
+ * Reads the transcripts of a run's agents from its directory. Any process can read them, even while they are being written. A
+ * transcript is identified by its task, its attempt number (`fence`) and its role.
+ */
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
@@ -29,7 +32,7 @@ export interface TranscriptPage {
   readonly events: readonly TranscriptEvent[];
   /** Whether the file has events before these. */
   readonly earlier: boolean;
-  /** The offset of the next page; null if the file has no more for now. */
+  /** The byte offset of the next page, or null if the file currently has no more. */
   readonly next: number | null;
 }
 
@@ -51,15 +54,15 @@ export class RunTranscripts {
     this.#run = run;
   }
 
-  /** The events of one transcript that no earlier call has returned; null when it has no file. */
+  /** Returns the events of one transcript that no earlier call has returned, or null if it has no file. */
   read(key: TranscriptKey, agent: string): Transcript | null {
     const path = transcriptPath(this.#places, this.#run, key);
     return existsSync(path) ? this.#advance(path, { task: key.task, fence: key.fence, role: key.role ?? 'agent', agent }) : null;
   }
 
   /**
-   * The same for every transcript that has new events, or for those of one task. One that has ended continues only when its attempt
-   * is repeated, so it is looked at only with `alsoEnded`.
+   * Yields the new events of every transcript, or of one task's. An ended transcript grows only if its attempt is repeated, so it
+   * is read only with `alsoEnded`.
    */
   *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
     const directory = transcriptDirectory(this.#places, this.#run);
@@ -81,12 +84,15 @@ export class RunTranscripts {
       try {
         return (reader ??= recentReader(transcriptPath(this.#places, this.#run, key))).read();
       } catch {
-        return []; // progress and reports do without; `skein logs` names the cause
+        return []; // progress and reports work without it; `skein logs` shows the error
       }
     };
   }
 
-  /** About 64 KiB of events from a byte offset on, or the last ones. A longer event gets a longer page. Null when there is no file. */
+  /**
+   * Returns about 64 KiB of events from a byte offset, or the last ones. The page grows if needed to fit one event. Returns null
+   * if there is no file.
+   */
   page(key: TranscriptKey, from: number | 'end'): TranscriptPage | null {
     const path = transcriptPath(this.#places, this.#run, key);
     const size = statSync(path, { throwIfNoEntry: false })?.size;
@@ -101,7 +107,7 @@ export class RunTranscripts {
     }
   }
 
-  /** True while a process works on the run. */
+  /** Whether a process has the run open. */
   isLive(): boolean {
     const store = this.#places.store(this.#run);
     return existsSync(store) && lookAtStore(store)?.opened?.alive === true;
@@ -127,7 +133,7 @@ export function lastEvents(repository: string, run: string, key: TranscriptKey, 
   return events.slice(Math.max(0, events.length - count));
 }
 
-/** On a worker: removes the attempt's transcript and returns its bytes, for the machine of the run. */
+/** Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to the run's machine. */
 export function takeTranscript({ repository, run, task, fence, role }: work.AgentPayload): Buffer {
   const path = transcriptPath(placesOf(repository), run, { task: task.id, fence, role });
   if (!existsSync(path)) return Buffer.alloc(0);
@@ -136,7 +142,7 @@ export function takeTranscript({ repository, run, task, fence, role }: work.Agen
   return bytes;
 }
 
-/** On the machine of the run: stores what `takeTranscript` returned on a worker. */
+/** Called on the run's machine. Stores what `takeTranscript` returned on a worker. */
 export function keepTranscript({ repository, run, task, fence, role }: work.AgentPayload, bytes: Buffer): void {
   if (bytes.length === 0) return;
   const places = placesOf(repository);
@@ -144,6 +150,6 @@ export function keepTranscript({ repository, run, task, fence, role }: work.Agen
     mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
     appendFileSync(transcriptPath(places, run, { task: task.id, fence, role }), bytes, { mode: 0o600 });
   } catch {
-    // A full disk must not cost the attempt its change. `skein logs` says that the transcript is missing.
+    // A full disk must not make the attempt fail. `skein logs` reports the missing transcript.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A run as the surfaces hold it: started or resumed in this process, or read from outside. Surfaces never see rooms;
- * they see records after they were committed.
+ * The public types for working with runs: requests, options and results, for a run that this process has started or resumed or
+ * that it reads from outside. Callers never access the run's actor, only its committed records.
  */
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
@@ -20,7 +20,7 @@ export interface RunView {
   readonly memory?: { readonly remembered: readonly RememberedMemory[]; readonly notes: readonly string[] };
 }
 
-/** A landed change's proposal, or a reviewer's reason. */
+/** A memory that a session stored: one that the agent of a landed change proposed, or a reviewer's reason. */
 export interface RememberedMemory {
   readonly id: string;
   readonly task: string;
@@ -36,18 +36,18 @@ export interface AgentMemory {
   learn(request: memory.LearnRequest, author: string, key: string): Promise<string>;
 }
 
-/** Whether a fleet pays for the tasks that a run found, and why. */
+/** Whether running agents in parallel pays off for the tasks that a run found, and why. */
 export interface SwarmView {
   readonly worth: boolean;
-  /** One sentence for people. */
+  /** A one-sentence explanation. */
   readonly why: string;
   readonly criticalPath: readonly string[];
   readonly makespanMs: number;
-  /** The same work by one agent, ms. */
+  /** The duration of the same work with one agent, in milliseconds. */
   readonly sequentialMs: number;
 }
 
-/** A process that a run has started and that is alive. */
+/** A running process that a run has started. */
 export interface LiveProcess {
   readonly task: string;
   readonly pid: number;
@@ -81,24 +81,24 @@ export interface LiveRun {
 export type RunNews =
   | { readonly kind: 'verdict'; readonly verdict: work.VerdictSummary }
   | { readonly kind: 'finding'; readonly probe: string; readonly finding: work.Finding }
-  /** How far a probe is. */
+  /** The progress of a probe. */
   | { readonly kind: 'progress'; readonly probe: string; readonly done: number; readonly of: number };
 
-/** What a reader outside the run's process gets. */
+/** The state of a run, as another process reads it. */
 export interface RunReading {
   readonly view: RunView;
-  /** live: answered by the host; stored: read from its file, nobody is running it now. */
+  /** `live` if the run's host answered, or `stored` if no process has the run open and it was read from its store. */
   readonly state: 'live' | 'stored';
-  /** Host time of the last commit. */
+  /** The host's time at the last commit. */
   readonly asOf: number;
   readonly processes: readonly LiveProcess[];
-  /** Bytes of the run's private clones, and bytes free where they are; null = could not be read. */
+  /** The size of the run's private clones and the free space on their disk, in bytes. Each is null if it could not be read. */
   readonly disk: { readonly usedBytes: number | null; readonly freeBytes: number | null };
 }
 
 export interface RunRow {
   readonly run: string;
-  /** `interrupted`: its host died before it ended. */
+  /** `interrupted` means that its host died before the run ended. */
   readonly phase: work.RunPhase | 'interrupted' | 'unreadable';
   readonly reason: string;
   readonly startedAt: number;
@@ -107,7 +107,7 @@ export interface RunRow {
   readonly branch: string;
 }
 
-/** Where a value was decided, in order of precedence. */
+/** Where a setting came from, in order of precedence. */
 export type Origin = 'flag' | 'environment' | 'skein.yaml' | 'default';
 
 /** An agent to use in a run. */
@@ -141,7 +141,7 @@ export interface AgentChoice {
     readonly baseUrl: string | null;
     /** Name of the variable that holds the key. */
     readonly apiKeyEnv: string | null;
-    /** Micro-units for a million tokens. */
+    /** Millionths of a USD per million tokens. */
     readonly price: {
       readonly input: number;
       readonly output: number;
@@ -190,7 +190,7 @@ export interface RunRequest {
   readonly cwd: string;
   /** Path of a task file or a folder of them, `-` for standard input, or null. */
   readonly tasksFile: string | null;
-  /** How to read a Markdown or text file that has several readings, like `--read-as`. Default: decided from the file, with a note. */
+  /** How to interpret an ambiguous Markdown or text file, like `--read-as`. Default: inferred from the file, with a note. */
   readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'ordered' | 'unordered')[];
   /** The working directory of tasks that name none, absolute or relative to `cwd`, like `--directory`. Default: the top of the repository. */
   readonly directory?: string;
@@ -263,13 +263,13 @@ export interface RunRequest {
 export interface PlannedTask {
   readonly id: string;
   readonly title: string;
-  /** Position by upward rank; smaller goes first. */
+  /** Its position in the scheduling order. Smaller goes first. */
   readonly order: number;
   readonly agent: string | null;
   readonly needs: readonly string[];
   readonly claims: readonly string[];
   readonly checks: readonly string[];
-  /** Expected, ms from the start of the run. */
+  /** The expected start and finish, in milliseconds from the start of the run. */
   readonly start: number;
   readonly finish: number;
   readonly critical: boolean;
@@ -281,10 +281,10 @@ export interface PlanView {
   readonly tasks: readonly PlannedTask[];
   readonly criticalPath: readonly string[];
   readonly makespanMs: number;
-  /** The same work by one agent, ms. */
+  /** The duration of the same work with one agent, in milliseconds. */
   readonly sequentialMs: number;
   readonly agentsAtOnce: number;
-  /** Whether a fleet pays here at all, and why. */
+  /** Whether running agents in parallel pays off, and why. */
   readonly swarm: { readonly worth: boolean; readonly why: string };
 }
 
@@ -324,13 +324,13 @@ export interface ReviewDecision {
   readonly decision: 'approve' | 'reject';
   /** Required for a rejection: the next attempt receives it. */
   readonly comment?: string;
-  /** The commit that was reviewed, or at least its first 7 digits. The decision fails if the task holds another one. */
+  /** The commit that was reviewed, or at least its first 7 digits. The decision fails if a different change is held. */
   readonly change?: string;
   /** The person, as the ledger records them. Default: the name that git would commit under. */
   readonly by?: string;
 }
 
-/** What a task file can say about a task, for one that a program gives. */
+/** The attributes of a task file, for a task that is passed through the API. */
 export interface TaskAttributes {
   /** Globs of the paths that it may change. */
   readonly claims?: readonly string[];
@@ -366,9 +366,9 @@ export interface NewTask {
 
 /** Options of `Runs.reply`. */
 export interface ReplyOptions extends TaskEditOptions {
-  /** A reply with the same id is taken only once, so a call that was interrupted can be repeated. Default: a new id. */
+  /** A reply with the same id is accepted only once, so an interrupted call can be repeated. Default: a new id. */
   readonly id?: string;
-  /** Whether the edits in the checkout of `Runs.open` are handed in. Default: true. */
+  /** Whether the edits in the checkout of `Runs.open` are submitted too. Default: true. */
   readonly edits?: boolean;
   /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */
   readonly costMax?: number | null;
@@ -378,9 +378,9 @@ export interface ReplyOptions extends TaskEditOptions {
 
 /** The result of `Runs.reply`. */
 export interface Replied {
-  /** The task that has the reply: a new follow-up if the named one had landed. */
+  /** The task that received the reply, which is a new follow-up if the named one had landed. */
   readonly task: work.TaskRecord;
-  /** Whether edits were handed in with it. */
+  /** Whether edits were submitted with it. */
   readonly edited: boolean;
   /** The run, if it had ended and now continues in this process. */
   readonly resumed: LiveRun | null;
@@ -390,7 +390,7 @@ export interface Replied {
 export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
   /** The task whose agent resolves conflicts. Default: the last one that changed a conflicting file, or else the last one that landed. */
   readonly task?: string;
-  /** @internal The run's base has the work of `task`, so if that has had no attempt, it becomes the merge. */
+  /** @internal Set if the run's base already has the work of `task`. If that task has had no attempt, it becomes the merge. */
   readonly isDone?: boolean;
 }
 
@@ -405,7 +405,7 @@ export interface Merged {
 /** The result of `Runs.open`. */
 export interface TaskCheckout {
   readonly path: string;
-  /** It has edits that are not handed in yet, so it was left as it is. */
+  /** True if the checkout has edits that were not submitted yet, and was therefore left unchanged. */
   readonly hasEdits: boolean;
 }
 
@@ -417,9 +417,9 @@ export interface TaskEditOptions {
 
 /** Options of `Fleet.addTask` and `Fleet.addTasks`. */
 export interface AddTaskOptions extends TaskEditOptions {
-  /** While the run has 1,000 added tasks that have not ended, wait for room instead of refusing. Default: false. */
+  /** If the run has 1,000 unfinished added tasks, wait for capacity instead of refusing. Default: false. */
   readonly wait?: boolean;
-  /** How `addTasks` reads a file that has several readings, like `--read-as`. */
+  /** How `addTasks` interprets an ambiguous file, like `--read-as`. */
   readonly readAs?: NonNullable<RunRequest['readAs']>;
 }
 
@@ -429,7 +429,7 @@ export interface AddedTasks {
   readonly tasks: readonly work.TaskRecord[];
   /** Ids of those that an earlier call had already added. */
   readonly skipped: readonly string[];
-  /** What the file's reader left out or could have read otherwise. */
+  /** Notes on what was left out of the file, or was ambiguous. */
   readonly notes: readonly string[];
 }
 
@@ -439,7 +439,7 @@ export interface ResolveOptions {
   readonly resolve?: boolean;
   /** The daily budget for that, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;
-  /** Receives a sentence when such a merge starts. */
+  /** Called with a message when such a merge starts. */
   readonly onResolve?: (message: string) => void;
 }
 
@@ -479,7 +479,7 @@ export interface LandReport {
   readonly tasks: readonly string[];
   /** Results of the checks on the landed tree. */
   readonly verdicts: readonly work.VerdictSummary[];
-  /** Of a dry run: identifies the branch and the commits, for `LandOptions.plan`. */
+  /** Set by a dry run. It identifies the branch and the commits, and can be passed as `LandOptions.plan`. */
   readonly plan?: string;
   /** Whether commits were signed, and whether hooks ran or were skipped. */
   readonly notes?: readonly string[];
@@ -497,7 +497,7 @@ export interface LedgerReport {
   readonly erasures: readonly string[];
   /** The number of entries of which only the hash is kept, after `skein prune`. */
   readonly pruned?: number;
-  /** Of a fleet or flow: how much of its journal and records the ledger covers. */
+  /** For a fleet or flow: how much of its journal and records the ledger covers. */
   readonly journal?: JournalVerdict;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
@@ -519,20 +519,20 @@ export interface LedgerReport {
   readonly findings: readonly { readonly index: number; readonly problem: string; readonly detail: string }[];
 }
 
-/** An entry of a run's ledger that says something about the work. */
+/** An entry of a run's ledger that concerns the work. */
 export interface LedgerRow {
   readonly index: number;
   readonly kind: string;
   readonly at: number;
   /** Its leaf in the Merkle log, 64 hexadecimal digits. */
   readonly leaf: string;
-  /** What was written, or null when it was erased. */
+  /** The entry's content, or null if it was erased. */
   readonly body: Readonly<Record<string, unknown>> | null;
 }
 
-/** What shows that a run did what its records say, as far as it can still be read. */
+/** The evidence that a run did what its records state, as far as it can still be read. */
 export interface RunEvidence {
-  /** Unified diffs by commit. What was too long together or is gone is missing. */
+  /** Unified diffs by commit. A diff is missing if it exceeded the total size limit or no longer exists. */
   readonly diffs: ReadonlyMap<string, string>;
   /** Null when the ledger cannot be read. */
   readonly ledger:
@@ -564,7 +564,7 @@ export interface ResumeOptions {
   /** As in `RunRequest`. */
   readonly machines?: readonly string[];
   readonly listen?: number | null;
-  /** File of an operator's key, for limits that are higher than before; null = this repository's own. */
+  /** The file of an operator's key, which raising a limit requires. Null uses this repository's own key. */
   readonly key?: string | null;
 }
 
@@ -572,7 +572,7 @@ export interface StartOptions {
   /** @internal The task of a fleet that the run belongs to. */
   readonly caller?: RunCaller;
   readonly record?: boolean;
-  /** Serves metrics and health on this port of 127.0.0.1; 0 = any. */
+  /** Serves metrics and health checks on this port of 127.0.0.1. 0 picks a free port. */
   readonly listen?: number | null;
 }
 
@@ -586,17 +586,17 @@ export interface ResumeLimits {
   readonly allowances?: Allowances;
 }
 
-/** The same inputs through the rooms of this build. */
+/** The result of replaying a run's journaled inputs through the actors of this build. */
 export interface ReplayReport {
   readonly same: boolean;
-  /** Openings of the run's store. */
+  /** How many times the run's store was opened. */
   readonly lives: number;
   readonly commits: number;
   readonly inputs: number;
   readonly entries: number;
-  /** Set when only sittings that an earlier version of Skein recorded differ, which is expected. */
+  /** Set if only sessions that an earlier version of Skein recorded differ, which is expected. */
   readonly earlierVersion?: true;
-  /** Null when everything came out the same. */
+  /** The first difference, or null if the replay matched. */
   readonly divergence: {
     readonly entry: number;
     readonly commit: number;

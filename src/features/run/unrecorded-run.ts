@@ -1,6 +1,6 @@
 /**
- * The activities of a run without its actor and records: clones and agents under the supervisor, the sandbox, the limits and the halts.
- * A remote worker and the drafting of a plan use it. Nothing of it outlasts `forgetRun`.
+ * Provides the activities of a run without its actor and records: clones and agents, under the process supervisor, the sandbox,
+ * the limits and the halts. Remote workers and plan drafting use it. `forgetRun` removes all that it leaves on disk.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -28,7 +28,7 @@ const OWNER = 'worker.json';
 
 export interface UnrecordedOptions extends Pick<WorkTableOptions, 'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents'> {
   readonly limits: work.Limits;
-  /** Halt scopes that stop it, besides its own. */
+  /** Halt scopes that stop it, in addition to `run/<name>`. */
   readonly scopes?: readonly string[];
 }
 
@@ -38,7 +38,10 @@ export interface UnrecordedRun {
   close(): Promise<void>;
 }
 
-/** `run` is no number, so that no command takes it for a run. Its supervisor ends its programs with this process. */
+/**
+ * Opens the activities in the repository at `top`. The name `run` must not be a number, so that no command mistakes it for a real
+ * run. Its programs are killed when this process ends.
+ */
 export async function openUnrecordedRun(top: string, run: string, options: UnrecordedOptions): Promise<UnrecordedRun> {
   const { limits, scopes = [], ...given } = options;
   const places = placesOf(top);
@@ -78,7 +81,7 @@ export async function forgetRun(top: string, run: string): Promise<void> {
   await rm(places.runDirectory(run), { recursive: true, force: true });
 }
 
-/** Removes what killed processes left of runs whose names start with `prefix`. */
+/** Removes the unrecorded runs whose name starts with `prefix` and whose process has died. */
 export async function forgetKilled(top: string, prefix: string): Promise<void> {
   const runs = join(placesOf(top).home, 'runs');
   for (const run of existsSync(runs) ? readdirSync(runs) : []) {
@@ -91,6 +94,6 @@ function isOwned(owner: string): boolean {
   try {
     return isAlive(JSON.parse(readFileSync(owner, 'utf8')) as ProcessIdentity);
   } catch {
-    return false; // killed while it wrote this
+    return false; // the owner was killed while writing this file
   }
 }

@@ -6,11 +6,11 @@ import type { RunView } from './types.ts';
 export interface Watched {
   readonly metrics: Metrics;
   view(): RunView | null;
-  /** Why nothing starts, or ''. */
+  /** Returns why the run is halted, or '' if it is not. */
   halted(): string;
 }
 
-/** What a run says of itself to whoever watches it from outside. */
+/** Reports a run's Prometheus metrics and readiness to external monitoring. */
 export class RunWatch {
   readonly #watched: Watched;
 

@@ -1,6 +1,6 @@
 /**
- * One run as one host on this machine: the room `work` with real processes, and its projection. Whoever holds it sees committed
- * state only.
+ * The host of one run on this machine. It runs the `work` actor with real activities, and keeps a projection of its records, so
+ * that callers see only committed state.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -13,22 +13,24 @@ import { openHost, type OpenHost } from '../../platform/open-host.ts';
 import { RunProjection } from './projection.ts';
 import type { RunView } from './types.ts';
 
-const VIEW_MS_MIN = 100; // surfaces are told at most ten times a second
+const VIEW_MS_MIN = 100; // listeners are notified at most ten times per second
 
 export interface WorkHostOptions extends ActivitiesOptions {
   readonly places: Places;
   readonly repository: string;
   readonly run: string;
   readonly telemetry: Telemetry;
-  /** The halt record of the repository. */
+  /** The repository's halt orders. */
   readonly halts: HaltRegister;
-  /** Everything here is in these, besides `global`. */
+  /** The halt scopes that apply to the whole host, in addition to `global`. */
   readonly scopes: readonly string[];
-  /** Journals every input, whatever its contract says. */
+  /** If true, every input is journaled, regardless of its contract's setting. */
   readonly record?: boolean;
 }
 
-/** Names the host of a run. It is called what its store says, also after its repository was moved or restored elsewhere. */
+/**
+ * Returns the realm and id of a run's host. An existing store decides them, so they survive moving or restoring the repository.
+ */
 export function hostOf(repository: string, run: string): { readonly realm: string; readonly host: string } {
   const store = placesOf(repository).store(run);
   const known = existsSync(store) ? lookAtStore(store) : null;
@@ -52,10 +54,10 @@ export class WorkHost {
   constructor(options: WorkHostOptions) {
     this.#options = options;
     this.#name = hostOf(options.repository, options.run);
-    this.#settled.promise.catch(() => {}); // whoever awaits `settled` hears of it; nobody having to is no defect
+    this.#settled.promise.catch(() => {}); // avoids an unhandled rejection if no caller awaits `settled`
   }
 
-  /** The run's last committed state when it finished or stopped. Rejects when the host failed. */
+  /** Resolves with the run's last committed state once it has finished or stopped. Rejects if the host fails. */
   get settled(): Promise<RunView> {
     return this.#settled.promise;
   }
@@ -72,7 +74,7 @@ export class WorkHost {
       label: `run/${run}`,
       peers: 'none',
       activities,
-      // The person who started the run granted its room what it does; nothing else on this host has a rule.
+      // Starting the run authorizes its actor's activities. No other rule exists, so the policy gate denies everything else.
       rules: [{ kind: 'effect', name: `${work.WORK_ROOM}.*`, principal: `host:${realm}/${host}/${work.WORK_ROOM}` }],
       halts,
       scopes,
@@ -84,7 +86,9 @@ export class WorkHost {
     });
   }
 
-  /** From now on a run at rest counts as settled; before it, one that was just opened would. */
+  /**
+   * Arms `settled`. Call it after the opening message, because a stopped run that was just opened would otherwise settle at once.
+   */
   awaitSettled(): void {
     this.#awaiting = true;
     this.#checkSettled();
@@ -99,22 +103,22 @@ export class WorkHost {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Says an intent until it is durably handled. Rejects with the refusal's words when it never will be. */
+  /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
   async say<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#name;
-    // Which halts hold is read from their record, also sixty at once, and agents wait by themselves: no person says that.
+    // These messages are automatic and can come in bursts, so they are not attributed to the operator.
     const spoken = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
       ? {}
       : { source: `agent:${realm}/operator` };
     await this.#host!.say(contract, data, { ...spoken, subject: work.WORK_ROOM, priority: 0 });
   }
 
-  /** Why nothing starts here any more; '' while it may. */
+  /** Why the host is halted, or '' if it is not. */
   get halted(): string {
     return this.#halted ?? '';
   }
 
-  /** Nothing more is started through the one exit in this sitting; what is in flight is the warden's to end. */
+  /** Denies all further activities in this session. The process supervisor ends those that are running. */
   halt(detail: string): void {
     this.#halted ??= detail;
   }

@@ -1,4 +1,7 @@
-/** `skein.yaml`: its schema, and how it, the environment and flags become the request of a run. */
+/**
+ * Configuration of runs: the schema of `skein.yaml`, and how the file, the environment and flags are combined into a run's
+ * request.
+ */
 export { allowancesOf, limitsOfNobody } from './limits.ts';
 export type { Overrides } from './overrides.ts';
 export { skeinFile } from './read.ts';

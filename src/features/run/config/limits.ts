@@ -1,6 +1,6 @@
 /**
- * What a run, each attempt and each agent may use, as people write it: `--limit each.memory=4G`, `limits: each: { memory: 4G }` and
- * `limits:` of an agent in skein.yaml. Amounts are numbers, with k, M or G where that is shorter; money is in USD. Pure.
+ * Parses the resource limits of a run, of each attempt and of each agent, from `--limit each.memory=4G` and from `limits:` in
+ * skein.yaml. Amounts are numbers with an optional k, M or G suffix, and money is in USD.
  */
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
@@ -50,7 +50,7 @@ const EXAMPLES: Readonly<Record<keyof Amounts, string>> = {
   agents: '2',
   minutes: '30',
 };
-/** Of the whole run these have flags of their own. */
+/** Limits of the whole run that are set by their own flags instead of `--limit`. */
 const OF_RUN: Readonly<Record<string, string>> = { cost: '--max-cost 5', agents: '--max-agents 2', minutes: '--max-minutes 30' };
 
 interface Written {
@@ -61,7 +61,7 @@ interface Written {
 
 const LIMIT = /^([A-Za-z][\w.-]*)\.([a-z]+)=(.*)$/;
 
-/** A limit for an agent that is not there would hold nobody. */
+/** Rejects a `--limit` for an agent that the run does not have, because it would have no effect. */
 export function limitsOfNobody(flags: Overrides, agents: readonly string[]): Outcome<null> {
   for (const text of flags.all('limit')) {
     const who = LIMIT.exec(text)![1]!;
@@ -72,7 +72,7 @@ export function limitsOfNobody(flags: Overrides, agents: readonly string[]): Out
   return { ok: true, value: null };
 }
 
-/** The command line goes before the file, one amount at a time. */
+/** Merges the limits of the flags and the file. A flag overrides the file for that one amount. */
 export function allowancesOf(flags: Overrides, file: Written): Outcome<Allowances> {
   const said = new Map<string, Record<string, number | string>>();
   const of = (who: string): Record<string, number | string> => {
@@ -118,7 +118,7 @@ export function allowancesOf(flags: Overrides, file: Written): Outcome<Allowance
   return { ok: true, value: { all: allowance('run'), each: allowance('each'), agents } };
 }
 
-/** `unit`: how many make one of what was written; money is kept in millionths. */
+/** Converts an amount such as `4G` to an integer. `unit` is the number of stored units per written one, such as 1e6 for USD. */
 function counted(amount: number | string, unit = 1): number {
   const text = String(amount);
   const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.at(-1)!] ?? 1;

@@ -1,10 +1,10 @@
-/** Reads `skein.yaml`. Its parser is loaded only where there is such a file. */
+/** Reads `skein.yaml`. The YAML parser is loaded only if the file exists. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Outcome } from '../../../platform/types.ts';
 import type { SkeinFile } from './skein-file.ts';
 
-/** Empty if the repository has none. */
+/** Returns the parsed file, or an empty configuration if the repository has none. */
 export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
   let text: string;
   try {

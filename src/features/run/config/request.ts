@@ -1,6 +1,7 @@
 /**
- * The environment, the flags and `skein.yaml` become one request: flags > SKEIN_* > file > defaults. The file says which
- * agents exist; only the command line (or SKEIN_AGENT) says which are used, because they cost money. Pure: values in, values out.
+ * Combines flags, environment variables and `skein.yaml` into a run's request. The precedence is flags, then `SKEIN_*` variables,
+ * then the file, then defaults. The file defines agents, but only the command line or `SKEIN_AGENT` selects them, because they
+ * cost money. It does no I/O.
  */
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
@@ -24,7 +25,7 @@ export interface Settings {
   readonly agentsMax: Sourced<number | null>;
   readonly attemptsMax: Sourced<number | null>;
   readonly wallTimeMs: Sourced<number | null>;
-  /** Micro-units. */
+  /** In millionths of a USD. */
   readonly costMax: Sourced<number | null>;
   readonly costDayMax: Sourced<number | null>;
   readonly allowances: Allowances;
@@ -48,7 +49,10 @@ const LIMIT = {
   costDayMax: { flag: 'max-cost-day', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
 } as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances'>, Limit>;
 
-/** Limits from flags, environment and file; what nobody set stays null and is decided by the runtime. */
+/**
+ * Resolves the limits from flags, environment and file. A limit that is not set stays null, and gets its default when the run is
+ * prepared.
+ */
 export function settingsOf(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
   const read = (limit: Limit, fromFile: number | undefined): Outcome<Sourced<number | null>> => {
     const variable = `SKEIN_${limit.flag.replaceAll('-', '_').toUpperCase()}`;
@@ -230,7 +234,7 @@ function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | nu
 
 const micros = (usd: number): number => Math.round(usd * 1_000_000);
 
-/** Every agent that `skein.yaml` defines, whether or not a run selects it. */
+/** Returns every agent that `skein.yaml` defines, whether or not a run selects it. */
 export function definedAgents({ agents = {} }: SkeinFile): AgentChoice[] {
   return Object.entries(agents).map(([name, entry]) => agentChoice(name, name, entry, {}, null));
 }
@@ -262,7 +266,7 @@ function programOf(entry: AgentEntry): string {
   return 'model' in entry ? `model:${entry.model}` : `sh:${entry.command}`;
 }
 
-/** The file is about this agent, the variable about all of them: the file wins where it says something. */
+/** Returns a model agent's settings. Its `baseUrl` in the file overrides `SKEIN_MODEL_BASE_URL`, which applies to all agents. */
 function modelOf(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
   const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
   const { price } = own;
@@ -304,7 +308,7 @@ function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
   );
 }
 
-/** Two of the same program are told apart by a number. */
+/** Appends a number to the name if another agent already has it. */
 function unused(name: string, agents: readonly AgentChoice[]): string {
   const taken = (candidate: string): boolean => agents.some((agent) => agent.name === candidate);
   let candidate = name;
@@ -312,7 +316,7 @@ function unused(name: string, agents: readonly AgentChoice[]): string {
   return candidate;
 }
 
-/** What a run calls an agent: its word, or the program of its command. */
+/** Derives an agent's name from its `--agent` value: the preset or model name, or the program of its command. */
 function nameOf(spec: string): string {
   if (spec.startsWith('recorded:')) return 'recorded';
   if (spec.startsWith('model:')) return nameOf(`sh:${spec.slice('model:'.length)}`);

@@ -1,4 +1,7 @@
-/** The settings for quarantine, held flags and derived files, from the command line and `skein.yaml`. */
+/**
+ * Reads the settings for screening changes from the command line and `skein.yaml`: `quarantine` (review an agent's first
+ * changes), `hold` (the flags that require review) and `regenerate` (the command for derived files).
+ */
 import type { RunRequest } from '../types.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
