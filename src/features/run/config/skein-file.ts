@@ -1,6 +1,6 @@
 /**
- * `skein.yaml`: what it may hold, and what is wrong with it, by line. It says which agents exist; only the command line (or SKEIN_AGENT)
- * says which are used, because they cost money. Loaded where there is such a file. Pure: text in, a value out.
+ * The schema of `skein.yaml`, and a parser that reports each problem with its line. The file defines agents, but only the command
+ * line or `SKEIN_AGENT` selects them, because they cost money. This module does no I/O, and is loaded only if the file exists.
  */
 import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
@@ -312,7 +312,7 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
   if (document.errors.length > 0) return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${error.message}`));
-  // Aliases are bounded by the parser, so a small file cannot become a large value.
+  // Limit alias expansion, so that a small file cannot become a huge value.
   let value: unknown;
   try {
     value = document.toJS({ maxAliasCount: 100 }) ?? {};
@@ -346,7 +346,7 @@ function problemsOf(value: unknown): Finding[] {
     if (!found.has(key)) found.set(key, { path, message });
   };
   const wrong = (above: readonly string[], schema: object, error: SchemaError): void => {
-    if (error.keyword === 'additionalProperties') return; // named with the nearest key
+    if (error.keyword === 'additionalProperties') return; // `keys` reports these, with a suggestion
     const steps = error.instancePath.split('/').slice(1);
     const path = [...above, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
@@ -398,18 +398,18 @@ function problemsOf(value: unknown): Finding[] {
         keys(agent.price, [...path, 'price'], Object.keys(AGENTS.model.properties.price.anyOf[1].properties));
         keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
-      // By itself: an agent that fits no kind would be told only that.
+      // Validate against this kind's own schema. The union would only report that the agent matches no kind.
       for (const error of checking().Errors(schema, agent)[1]) wrong(path, schema, error);
     }
   }
   if (Array.isArray(value.checks))
     for (const [i, check] of value.checks.entries()) {
       keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
-      // By itself: a map with one wrong value would be told that it must be a string.
+      // Validate a map against its own schema. The union would report that it must be a string.
       if (isMap(check))
         for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], CheckEntry, error);
     }
-  // An agent with a known problem would also be told why it is not of the other two kinds.
+  // Skip agents that already have a problem. The union would add why each is not of the other two kinds.
   const told = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
   for (const error of checking().Errors(SkeinFile, value)[1])
     if (!told.some((start) => error.instancePath.startsWith(start))) wrong([], SkeinFile, error);
@@ -418,7 +418,7 @@ function problemsOf(value: unknown): Finding[] {
 
 type SchemaError = Readonly<Record<'keyword' | 'schemaPath' | 'instancePath' | 'message', string>>;
 
-/** For a choice of constants the validator names none of them. */
+/** Describes a schema error. For a choice of constants it lists them, which the validator's message does not. */
 function describeSchemaError(schema: object, { keyword, schemaPath, message }: SchemaError): string {
   if (keyword !== 'const' && keyword !== 'type') return message;
   const steps = schemaPath.split('/').slice(1, -1);

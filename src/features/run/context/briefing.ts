@@ -1,6 +1,7 @@
 /**
- * What a model agent is told about the repository. The prefix is made from the commit that the run began with, so it is the same for
- * every task, machine and session, and a server reads it once. What has landed since then follows the task.
+ * Builds the repository context in the prompt of Skein's own model agent. The prefix is made from the run's base commit, so it is
+ * identical for every task, machine and session, and a model server can cache it. The delta, which follows the task, describes
+ * what has landed since.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { contextOf, modelOf } from '../adapters/agents/model/choice.ts';
@@ -22,7 +23,7 @@ export function briefings(mask: (text: string) => string): (payload: work.AgentP
     if (commits === undefined || model === null) return NOTHING;
     const { map, share } = contextOf(model);
     const objects = await GitObjects.open({ exec: direct }, repository);
-    // A worker lacks the run's base when the branch was moved to a history without it.
+    // A remote worker may lack the run's base commit, if the branch was moved to a history without it.
     if (!share || !(await objects.hasCommit(commits.run)))
       return { prefix: '', delta: mask(await overviewOf(objects, commits.attempt, map)) };
     const key = `${commits.run} ${map}`;
@@ -35,14 +36,14 @@ export function briefings(mask: (text: string) => string): (payload: work.AgentP
   };
 }
 
-/** The repository map and the skills of a commit. */
+/** Returns the repository map and the skills of a commit. */
 export async function overviewOf(objects: GitObjects, commit: string, mapChars: number): Promise<string> {
   const files = await objects.files(commit);
   const parts = [mapChars === 0 ? '' : await repositoryMap(objects, files, mapChars), await skillsText(objects, files)];
   return parts.filter((part) => part !== '').join('\n\n');
 }
 
-/** Only what makes the map wrong: files that came or went, and declarations that changed. */
+/** Describes the changes that outdate the map: added and removed files, and changed declarations. */
 async function changesSince(objects: GitObjects, { run, attempt }: NonNullable<work.AgentPayload['commits']>): Promise<string> {
   if (run === attempt) return '';
   const [versions = []] = await objects.changes([attempt], run);

@@ -1,17 +1,18 @@
 /**
- * Finds the main declarations of a source file by the look of its lines, without a parser: what a module exports, or defines at its
- * top level, and the methods of its types. A signature ends before the body or value, so that it holds none of the file's data. Pure.
+ * Finds the main declarations of a source file with line patterns instead of a parser: a module's exports or top-level
+ * definitions, and the methods of its types. They are used in agents' prompts, so a signature ends before the body or value and
+ * includes none of the file's data.
  */
 export interface Declaration {
   readonly name: string;
   readonly signature: string;
-  /** A method: the repository map leaves it out. */
+  /** True for a method, which the repository map leaves out. */
   readonly isMember: boolean;
 }
 
 interface Language {
   readonly files: RegExp;
-  /** The first group that matched is the name. */
+  /** Patterns for top-level declarations. The first group captures the name. */
   readonly top: readonly RegExp[];
   readonly member?: RegExp;
 }
@@ -21,7 +22,7 @@ const SIGNATURE_CHARS_MAX = 240;
 const SIGNATURE_LINES_MAX = 20;
 const KEYWORD = /^(?:if|else|for|while|switch|catch|return|function|await|new|throw|sizeof|super|defined)$/;
 
-/** A string with the `=` before it. The quote of a Rust lifetime starts none. */
+/** Matches a string literal, with any `=` before it. The quote of a Rust lifetime does not start one. */
 const QUOTED = /(=\s*[a-z]?|)(["`]|(?<!&)'(?!\w+[>,:][ ('>]))((?:\\.|(?!\2)[^\\\n])*)\2/g;
 const SCRIPT_KIND = String.raw`(?:function\*?|class|interface|type|enum|namespace)`;
 const JVM_MODIFIERS = String.raw`(?:(?:public|internal|protected|open|abstract|final|sealed|static|data|partial|case|enum|inline|suspend|override|async|readonly) )*`;
@@ -67,7 +68,7 @@ const LANGUAGES: readonly Language[] = [
   },
   { files: /\.(?:sh|bash)$/, top: [/^(?:function )?([a-zA-Z][\w-]*) ?\(\)/] },
 ];
-/** Of a script without `export`, such as a CommonJS module. */
+/** Matches the top-level declarations of a script without `export`, such as a CommonJS module. */
 const UNEXPORTED = /^(?:async )?(?:function\*?|class) \*?([\w$]+)/;
 const OPENS_TYPE = /^(?:export )?(?:(?:default|declare|abstract) )*(?:class|interface) /;
 
@@ -75,7 +76,7 @@ export function hasDeclarations(path: string): boolean {
   return LANGUAGES.some(({ files }) => files.test(path)) && !/\.min\.[cm]?js$/.test(path);
 }
 
-/** In the order of the file. */
+/** Returns the declarations in file order. */
 export function declarationsOf(path: string, text: string): Declaration[] {
   const language = LANGUAGES.find(({ files }) => files.test(path));
   if (language === undefined) return [];
@@ -83,7 +84,7 @@ export function declarationsOf(path: string, text: string): Declaration[] {
   const top = isScript && !/^\uFEFF?export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
   const found: Declaration[] = [];
-  // A call in a script's function is indented like a method, so methods count only at the first indentation of a type.
+  // In JavaScript, a call inside a function looks like a method, so methods count only at the first indentation level of a type.
   let memberIndent: string | null = null;
   let isInType = false;
   for (const [at, line] of lines.entries()) {
@@ -104,7 +105,10 @@ export function declarationsOf(path: string, text: string): Declaration[] {
   return found;
 }
 
-/** Up to the first of `ends` outside brackets, without comments. Strings are blanked, except a word that is a literal type. */
+/**
+ * Returns the signature at line `at`, up to the first of `ends` outside brackets. Comments are removed and strings are elided,
+ * except for a short word, which may be a literal type.
+ */
 function signatureAt(lines: readonly string[], at: number, ends: string): string {
   const text = lines
     .slice(at, at + SIGNATURE_LINES_MAX)

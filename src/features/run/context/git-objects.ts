@@ -3,7 +3,7 @@ import { git, type GitIo, type GitOptions, gitOk, repositoryAt } from '../adapte
 
 export interface TreeFile {
   readonly path: string;
-  /** Null for a symbolic link or a submodule, which are never followed. */
+  /** The blob id, or null for a symbolic link or a submodule, which are never followed. */
   readonly blob: string | null;
 }
 
@@ -37,7 +37,7 @@ export class GitObjects {
     return (await git(this.#io, ['cat-file', '-e', `${commit}^{commit}`], this.#options)).code === 0;
   }
 
-  /** In git's order, without committed dependencies and files that are named like credentials. */
+  /** Lists a commit's files in git's order, except for `node_modules` and files that are named like credentials. */
   async files(commit: string): Promise<TreeFile[]> {
     const listed = await gitOk(this.#io, ['ls-tree', '-r', '-z', commit], this.#options);
     return listed.split('\0').flatMap((entry) => {
@@ -47,7 +47,7 @@ export class GitObjects {
     });
   }
 
-  /** For each commit, what differs from `since`; by default, from its parent. */
+  /** Returns the changed files of each commit, relative to `since` or by default to its parent. */
   async changes(commits: readonly string[], since?: string): Promise<FileVersions[][]> {
     const stdin = commits.map((commit) => (since === undefined ? `${commit}\n` : `${commit} ${since}\n`)).join('');
     const flags = ['--stdin', '--always', '--root', '-r', '-z', '--raw', '--no-renames', '--no-abbrev'];
@@ -64,7 +64,10 @@ export class GitObjects {
     return all;
   }
 
-  /** The texts of the first blobs that fit the limits. One that is binary, too large or not in a partial clone is missing. */
+  /**
+   * Reads blobs by id, until the total size limit is reached. A blob that is binary, too large or absent from a partial clone is
+   * left out.
+   */
   async texts(blobs: readonly string[]): Promise<Map<string, string>> {
     const texts = new Map<string, string>();
     if (blobs.length === 0) return texts;

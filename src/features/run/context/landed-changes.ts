@@ -1,4 +1,7 @@
-/** Describes what commits changed: their files, and the declarations that were added, changed or removed. */
+/**
+ * Summarizes what commits changed, for the prompts of later tasks: their files, and the declarations that were added, changed or
+ * removed.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import type { WorkTable } from '../activity-options.ts';
@@ -8,9 +11,11 @@ import { type FileVersions, GitObjects } from './git-objects.ts';
 const SOURCES_MAX = 500; // further files are listed or counted without their signatures
 const FILES_CHARS_MAX = 2_500;
 const SIGNATURES_CHARS_MAX = 4_000;
-const ENTRY_CHARS = 40; // of an entry's field names and status
+const ENTRY_CHARS = 40; // the overhead of an entry's field names and status
 
-/** Adds to the result of a landing what each landed commit changed, which the task's record then keeps. */
+/**
+ * Wraps the landing activity so that its result includes a summary of each landed commit, which the task's record then stores.
+ */
 export function describingChanges(land: WorkTable['work.land']): WorkTable['work.land'] {
   return async (payload, io) => {
     const result = await land(payload, io);
@@ -21,14 +26,14 @@ export function describingChanges(land: WorkTable['work.land']): WorkTable['work
       const changes = await Promise.all((await objects.changes(commits)).map((files) => describeChange(objects, files)));
       return { ...result, changes };
     } catch {
-      return result; // the branch has moved, so the landing must not fail; its results list the attempt's files instead
+      return result; // the branch has already moved, so do not fail; the task's result falls back to the attempt's files
     }
   };
 }
 
 /**
- * Files whose declarations changed come first, and what exceeds the limits is counted. With `onlyOutline`, a modified file is left out
- * when it is known to declare the same as before.
+ * Summarizes one change. Files with changed declarations come first, and what exceeds the limits is only counted. With
+ * `onlyOutline`, a modified file whose declarations are unchanged is left out.
  */
 export async function describeChange(
   objects: GitObjects,

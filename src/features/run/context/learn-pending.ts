@@ -1,4 +1,7 @@
-/** Learns the pending memories whose attempt has been decided, and deletes those that will never be learned. */
+/**
+ * Moves pending memories into the memory. An agent's proposal or a reviewer's reason is pending until the outcome of its attempt
+ * is known, and is then either stored ("learned") or deleted.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type Places, placesOf } from '../../../runtime/embedded/places.ts';
@@ -8,7 +11,10 @@ import type { AgentMemory, RememberedMemory, RunView } from '../types.ts';
 import { fateOf, noteUse, readPending, runsWithPending } from './pending-memories.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
-/** What fails stays pending and does not stop the others; the first error is thrown at the end. */
+/**
+ * Processes the pending memories of a run. One that fails stays pending and does not stop the others. The first error is thrown
+ * at the end.
+ */
 export async function learnPending(
   places: Places,
   run: string,
@@ -28,7 +34,7 @@ export async function learnPending(
     if (fate === 'wait' || !existsSync(path)) continue;
     try {
       if (fate === 'learn') {
-        // An idempotency key expires after a day, and a run that crashed may be opened later than that.
+        // Look for a duplicate first. The idempotency key expires after a day, and a crashed run may be reopened later than that.
         const same = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
         const id =
           same?.found.find((one) => one.text === text)?.id ??
@@ -44,7 +50,10 @@ export async function learnPending(
   if (failures.length > 0) throw failures[0];
 }
 
-/** Catches up on the runs, other than `except`, that died or found the memory unavailable. Never fails: the next call tries again. */
+/**
+ * Processes the pending memories of all runs but `except`, left behind by a crash or an unavailable memory. Never rejects,
+ * because the next call retries.
+ */
 export async function learnLeftovers(repository: string, except: string | null = null): Promise<void> {
   const places = placesOf(repository);
   const memory = repositoryMemory(places.home);
@@ -53,13 +62,13 @@ export async function learnLeftovers(repository: string, except: string | null =
   await memory.close().catch(() => {});
 }
 
-/** Null for a live run, which learns by itself and shows the result in its summary. */
+/** Returns the stored view of a run, or null if it is live. A live run learns its own memories and shows them in its summary. */
 function endedView(places: Places, run: string): RunView | null {
   const { records, owner } = readStore(places.store(run));
   return owner === null ? viewOf(records) : null;
 }
 
-/** The file that marks a run whose memories belong to another memory than the repository's. */
+/** Returns the path of the marker file of a run that uses a caller-supplied memory instead of the repository's. */
 export function suppliedMark(places: Places, run: string): string {
   return join(places.runDirectory(run), 'memory-supplied');
 }

@@ -1,6 +1,7 @@
 /**
- * Memories that wait for the outcome of an attempt, one file each. They stay out of the run's records and ledger, from which they could
- * not be erased. A file is deleted once it is learned, so neither a fork, a restore nor a replay can learn it again.
+ * Stores the memories that wait for the outcome of an attempt, one file each. They are kept out of the run's records and ledger,
+ * from which they could not be erased. A file is deleted once its memory is stored ("learned"), so that no fork, restore or
+ * replay can learn it again.
  */
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
@@ -11,10 +12,12 @@ import type { Places } from '../../../runtime/embedded/places.ts';
 import { proposalsDirectory } from '../../memory/location.ts';
 
 export interface PendingMemory {
-  /** Its file, whose name is also its idempotency key. */
+  /** The path of its file, whose name is also its idempotency key. */
   readonly path: string;
+  /** An agent's proposal, a person's reason for rejecting a change, or the reviewer agent's reason for holding one. */
   readonly kind: 'proposal' | 'rejection' | 'objection';
   readonly task: string;
+  /** The attempt number. */
   readonly fence: number;
   readonly author: string;
   readonly text: string;
@@ -27,7 +30,7 @@ export async function addPending({ home }: Places, run: string, pending: Omit<Pe
   await syncPath(directory);
 }
 
-/** Oldest first. */
+/** Returns the pending memories of a run, oldest first. */
 export function readPending({ home }: Places, run: string): PendingMemory[] {
   const directory = join(proposalsDirectory(home), run);
   const paths = namesIn(directory).flatMap((name) => (name.endsWith('.json') ? join(directory, name) : []));
@@ -44,7 +47,10 @@ export function runsWithPending({ home }: Places): string[] {
   return namesIn(proposalsDirectory(home)).filter((run) => /^\d+$/.test(run));
 }
 
-/** Pure. Only `wait` can change later, so any process may act on a view that it has read after the file. */
+/**
+ * Decides whether to learn or drop a pending memory, or to wait. Only `wait` can change later, so any process may act on the
+ * result if it read the task after the file.
+ */
 export function fateOf({ kind, fence }: PendingMemory, task: work.TaskRecord | undefined): 'learn' | 'wait' | 'drop' {
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
@@ -61,7 +67,7 @@ export function fateOf({ kind, fence }: PendingMemory, task: work.TaskRecord | u
     : 'drop';
 }
 
-/** Whether the next attempt takes over its change and its session, without the change having been rejected. */
+/** Whether the next attempt continues this attempt's change and session, without the change having been rejected. */
 export function isContinued({ outcome, resumable }: work.AttemptRecord): boolean {
   return resumable === true && ['interrupted', 'asked', 'continued'].includes(outcome);
 }
@@ -71,7 +77,7 @@ export function noteUse(places: Places, run: string, ids: readonly string[]): vo
   if (ids.length > 0) appendFileSync(join(places.runDirectory(run), 'memories'), `${ids.join('\n')}\n`);
 }
 
-/** The runs that used one of these memories; with null, any memory. */
+/** Returns the runs that used one of these memories, or any memory if `ids` is null. */
 export function runsThatUsed(home: string, ids: readonly string[] | null): string[] {
   return namesIn(join(home, 'runs')).filter((run) => {
     const path = join(home, 'runs', run, 'memories');

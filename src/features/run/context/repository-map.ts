@@ -1,6 +1,7 @@
 /**
- * The files of a commit with their main symbols, within a given size. The text depends on the commit's tree alone. Where not all of
- * it fits, the files that are imported most come first, and the map says what it leaves out.
+ * Builds the repository map for an agent's prompt: the files of a commit with their main symbols, within a given size. The text
+ * depends only on the commit's tree. If not everything fits, the most imported files come first, and the map states what it
+ * omits.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { quotedPath } from '../adapters/agents/results-text.ts';
@@ -14,8 +15,8 @@ export interface MappedFile {
 }
 
 const SOURCES_MAX = 5_000; // files that are read for their symbols
-const SYMBOLS_MAX = 8; // of one file
-const CONSTANT = /^[A-Z\d_]+$/; // says less about a file than its functions and types do
+const SYMBOLS_MAX = 8; // per file
+const CONSTANT = /^[A-Z\d_]+$/; // constants are listed last, because they say less about a file than functions and types
 const HEADING = 'Repository map: each directory, then its files with their main symbols.';
 const IMPORT =
   /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
@@ -39,7 +40,7 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
-  // An import names a file by one word, so files of the same name share their count.
+  // Imports are counted by bare file name, so files with the same name split the count.
   const namesakes = Map.groupBy(sources, ({ path }) => stemOf(path));
   const usesOf = (stem: string): number => (imports.get(stem) ?? 0) / namesakes.get(stem)!.length;
   const ranked = ordered
@@ -49,7 +50,10 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
   return mapText(ranked, chars, sources.length - symbols.size);
 }
 
-/** `files` are in order of importance, and `unread` of them were not read. Empty when `chars` is too little even for a heading. */
+/**
+ * Renders the map in at most `chars` characters, or returns '' if not even the heading fits. `files` are in order of importance,
+ * and `unread` is how many were not read for symbols.
+ */
 export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
   const all = files.length;
   const render = (named: number, described: number): string => {
@@ -64,7 +68,7 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   };
   const outline = outlineOf(files, chars / 5);
   if (all === 0) return '';
-  // Every name is worth more than the symbols of a few more files, as long as a third of the map is left for symbols.
+  // Prefer listing every file name to showing more symbols, as long as a third of the map remains for symbols.
   const mayFit = all <= chars / 3;
   if (mayFit && render(all, all).length <= chars) return render(all, all);
   const hasAllNames = mayFit && render(all, 0).length <= (2 * chars) / 3;
@@ -93,7 +97,7 @@ function directoryLines(files: readonly MappedFile[]): string[] {
   ]);
 }
 
-/** The number of files below each directory, as deep as fits. */
+/** Summarizes the number of files in each directory, as many levels deep as fit. */
 function outlineOf(files: readonly MappedFile[], chars: number): string {
   let outline = '';
   for (let depth = 1; depth <= 3; depth++) {
@@ -106,6 +110,10 @@ function outlineOf(files: readonly MappedFile[], chars: number): string {
   return outline;
 }
 
+/**
+ * Ranks a file by kind, most important first: top-level manifests and guides, source, tests and examples, other files, vendored
+ * code.
+ */
 function tierOf(path: string): number {
   if (depthOf(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
   if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
@@ -117,7 +125,7 @@ function depthOf(path: string): number {
   return path.split('/').length;
 }
 
-/** The word by which other files import this one. */
+/** Returns the name by which other files import this one. */
 function stemOf(path: string): string {
   const [name = '', directory = ''] = path.split('/').toReversed();
   const stem = name.split('.')[0]!;

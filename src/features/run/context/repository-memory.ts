@@ -1,4 +1,7 @@
-/** The repository's memory as coding agents use it. It is opened only when there is something to find or to store. */
+/**
+ * Gives coding agents access to the repository's memory. It is opened lazily, only when it may have something to recall or there
+ * is something to store.
+ */
 import { memory } from '../../../core/contracts/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { hasMemory, MEMORY_REALM } from '../../memory/location.ts';
@@ -31,10 +34,12 @@ export function repositoryMemory(home: string): AgentMemory & { close(): Promise
   };
 }
 
-/** Most memories hold only the timings of runs and a person's private notes, which no coding agent may read. */
+/**
+ * Whether the memory has a scope that coding agents can read. Most have only the timings of runs and a person's private notes.
+ */
 function hasSharedScope(home: string): boolean {
   if (!hasMemory(home)) return false;
   const stored = listMemories(home).find(({ host }) => host === null);
-  if (stored === undefined || stored.isEncrypted) return true; // opening it tells, or names the fault
+  if (stored === undefined || stored.isEncrypted) return true; // cannot tell without opening it, which also reports any error
   return readStore(stored.store, [[memory.MEMORY_ROOM, 'scope']]).records.some(({ key }) => !/^agent\/(?!coding\/)/.test(key));
 }

@@ -1,4 +1,4 @@
-/** What the agents of a run receive besides their tasks, for people who want to see it. */
+/** Reconstructs the context that a run's agents receive besides their tasks, so that the user can inspect it. */
 import type { work } from '../../../core/contracts/index.ts';
 import { contextOf, modelOf } from '../adapters/agents/model/choice.ts';
 import { direct } from '../../../runtime/embedded/index.ts';
@@ -9,14 +9,14 @@ import { GitObjects } from './git-objects.ts';
 
 export { resultLines } from '../adapters/agents/results-text.ts';
 
-/** The results of the landed tasks; with `task`, those that it receives and then its own. */
+/** Returns the results of all landed tasks. With `task`, returns those of its dependencies, followed by its own. */
 export function resultsOf({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
   const byId = new Map(tasks.map((each) => [each.spec.id, each]));
   const chosen = task === undefined ? tasks : [...task.needs, task.id].flatMap((id) => byId.get(id) ?? []);
   return chosen.flatMap((each) => resultOf(each) ?? []);
 }
 
-/** The prefix of each model agent that shares one. Null when the run's base commit is no longer in the repository. */
+/** Returns the shared prompt prefixes of the model agents, or null if the run's base commit is no longer in the repository. */
 export async function prefixesOf(
   repository: string,
   { run: { spec } }: RunView,

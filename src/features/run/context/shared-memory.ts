@@ -1,6 +1,7 @@
 /**
- * The memory of a live run: it answers the agents, and learns their proposals and the reasons of reviewers. The run's actor knows nothing
- * of it. A memory that fails or hangs becomes a note in the summary, and never fails a task.
+ * Connects a live run to the memory. It answers the agents' recall requests, and stores ("learns") their proposals and the
+ * reasons of reviewers. The run's actor is not involved. A memory that fails or hangs produces a note in the summary, and never
+ * fails a task.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
@@ -17,9 +18,9 @@ import { learnLeftovers, learnPending, suppliedMark } from './learn-pending.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
-const PROPOSALS_MAX = 10; // of one attempt
+const PROPOSALS_MAX = 10; // per attempt
 const PATIENCE_MS = 20_000;
-/** Memories, characters of one, and characters of all. */
+/** Limits for the memories in a prompt or a tool's answer: their number, the characters of each, and the characters in total. */
 const IN_PROMPT = { limit: 8, each: 1500, all: 6000 };
 const IN_ANSWER = { limit: 20, each: 16_384, all: 20_000 };
 
@@ -32,6 +33,7 @@ export interface SharedMemoryOptions {
   readonly view: () => RunView | null;
   /** Hides the secrets that the run passes to its programs. */
   readonly mask: (text: string) => string;
+  /** A memory to use instead of the repository's, such as a fleet's. */
   readonly supplied: AgentMemory | undefined;
 }
 
@@ -53,7 +55,10 @@ export class SharedMemory {
     if (options.supplied !== undefined) writeFileSync(suppliedMark(options.places, options.run), '');
   }
 
-  /** Never rejects. `match` and `unreachable` come from the agent's activity, the others from the agent. */
+  /**
+   * Handles a memory request, and never rejects. `match` and `unreachable` come from the activity that runs the agent, and the
+   * other commands from the agent.
+   */
   async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
     if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
     try {
@@ -73,7 +78,9 @@ export class SharedMemory {
     }
   }
 
-  /** Called before the run receives a person's decision, so that a crash after it cannot lose the reason. */
+  /**
+   * Saves the reason for a rejection. It is called before the run receives the decision, so that a crash cannot lose the reason.
+   */
   async beforeReview({ task: id, change, decision, comment, by }: work.Review): Promise<void> {
     const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
     const held = task?.state === 'held' ? task.attempts.at(-1) : undefined;
@@ -96,10 +103,11 @@ export class SharedMemory {
     this.#landed = run.landed;
   }
 
-  /** Learns what is due. Never rejects. */
+  /** Learns the pending memories whose attempts have been decided. Never rejects. */
   async learn(): Promise<void> {
     const { places, run, view, supplied } = this.#options;
-    // A person may reply to a fleet's run. What that teaches waits for the fleet.
+    // A fleet's run may be opened without the fleet's memory, as for a person's reply. Its memories then stay pending for the
+    // fleet.
     if (this.#isOff || (supplied === undefined && existsSync(suppliedMark(places, run)))) return;
     const onLearned = (one: RememberedMemory): void => void this.#remembered.set(`${one.task} ${one.id}`, one);
     const what = 'not stored yet, and tried again later';
@@ -113,7 +121,7 @@ export class SharedMemory {
     await inTime(Promise.allSettled([this.#leftovers, this.#own.close()])).catch(() => {});
   }
 
-  /** The view with what this session remembered, and what went wrong. */
+  /** Returns the view with the memories that this session stored, and notes on any errors. */
   addTo(view: RunView): RunView {
     const memory = { remembered: [...this.#remembered.values()], notes: [...this.#notes.values()] };
     return memory.remembered.length + memory.notes.length === 0 ? view : { ...view, memory };
@@ -124,7 +132,7 @@ export class SharedMemory {
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
     const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
     const before = earlier.at(-1);
-    // The edits that it was to continue no longer apply, so this attempt makes another change.
+    // The earlier edits no longer apply and this attempt starts afresh, so drop the proposals that came with them.
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
       for (const { kind, task: id, fence, path } of readPending(places, run))
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
@@ -142,7 +150,7 @@ export class SharedMemory {
     const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
       const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(whole)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
-      // Nobody reviews a proposal, so it must not influence the review of later changes.
+      // Proposals are not reviewed, so they must not influence the reviewer of later changes.
       if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
       left -= shown.length;
       return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];
@@ -182,7 +190,7 @@ export class SharedMemory {
     await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
   }
 
-  /** Null if it failed, which becomes a note. */
+  /** Awaits an operation with a timeout. If it fails, records a note and returns null. */
   #tolerate<T>(consequence: string, operation: Promise<T>): Promise<T | null> {
     return inTime(operation).catch((error: unknown) => {
       this.#notes.set(consequence, `memory: ${consequence}: ${messageOf(error)}`);
@@ -191,7 +199,10 @@ export class SharedMemory {
   }
 }
 
-/** The prefix keeps an agent from having the name, and so the rights, of the memory's operator. */
+/**
+ * Returns an agent's identity in the memory. The role prefix prevents an agent from taking the operator's name, and with it their
+ * rights.
+ */
 function pathOf(role: 'coding' | 'reviewer', name: string): string {
   return `${role}/${
     name

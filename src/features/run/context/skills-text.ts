@@ -1,4 +1,7 @@
-/** The repository's committed skills as part of a prompt: whole while there is room, then by description, then counted. */
+/**
+ * Formats the repository's committed skills (`SKILL.md` instruction files) for an agent's prompt. Skills are included in full
+ * while they fit, then only by description, and the rest are counted.
+ */
 import { quotedPath } from '../adapters/agents/results-text.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';
 
@@ -9,7 +12,7 @@ const DESCRIPTION_CHARS_MAX = 300;
 
 export async function skillsText(objects: GitObjects, files: readonly TreeFile[]): Promise<string> {
   const found = files.filter(({ path, blob }) => blob !== null && SKILL.test(path));
-  // Projects keep a copy of the same skill for each agent program.
+  // Projects keep a copy of the same skill for each agent program, so use only the first of each name.
   const skills = [...Map.groupBy(found, ({ path }) => SKILL.exec(path)![1]).values()].map(([first]) => first!);
   if (skills.length === 0) return '';
   const texts = await objects.texts(skills.map(({ blob }) => blob!));
@@ -29,7 +32,7 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
   return ['Skills of this repository. Follow those that apply to the task.', ...parts, ...more].join('\n\n');
 }
 
-/** The front matter's value, which may continue on indented lines. */
+/** Returns the `description` in the front matter, which may continue on indented lines. */
 function descriptionOf(text: string): string {
   const value = /^description:[ \t]*[>|]?[-+]?(.*(?:\n[ \t]+.*)*)/m.exec(text)?.[1] ?? '';
   const line = value.replaceAll(/\s+/g, ' ').trim();

@@ -3,7 +3,7 @@ import { direct, type ExecResult } from '../../../runtime/embedded/exec.ts';
 
 const TIMEOUT_MS = 30 * 60_000; // a push runs the pre-push hook and uploads Git LFS objects
 
-/** Uses the user's whole environment, so that their credentials and configuration apply. */
+/** Runs the program with the user's whole environment, so that their credentials and configuration apply. */
 export function asUser(
   repository: string,
   argv: readonly string[],
@@ -18,7 +18,7 @@ export function asUser(
     cwd: repository,
     env: { ...env, ...variables },
     timeoutMs,
-    keepBytes: 1024 * 1024, // the description of a pull request, as JSON
+    keepBytes: 1024 * 1024, // enough for a pull request's description as JSON
     outputBytesMax: 256 * 1024 * 1024,
     ...(stdin === undefined ? {} : { stdin }),
   });

@@ -1,4 +1,7 @@
-/** Where the work of runs has gone, for a server that asks often: their pull requests, and the branch that is checked out. */
+/**
+ * Finds where the work of runs has been delivered: to pull requests, and to the branch that is checked out. Results are cached,
+ * because a server asks often.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { placesOf } from '../../../runtime/embedded/places.ts';
@@ -13,17 +16,18 @@ const RUNS_KEPT = 500;
 const io = { exec: direct };
 
 export interface Delivered {
-  /** The branch that is checked out, and the tasks whose commits it has, also after a rebase or a squash. Null if it has none. */
+  /** The checked-out branch and the tasks whose commits it contains, even after a rebase or squash. Null if it contains none. */
   readonly landing: { readonly branch: string; readonly tasks: ReadonlySet<string> } | null;
   /** The URL of the latest pull request of each branch, from the run's ledger. */
   readonly pullRequests: readonly string[];
-  /** That of the task's own branch, or else that of the run, if the task had landed when the run was last pushed. */
+  /** Returns the pull request of the task's own branch, or else that of the run if the task had landed by the run's last push. */
   pullRequestOf(task: string, follows: string | undefined): string | null;
 }
 
+/** The cached state of one run. `entries` is how many ledger entries have been read, and `pushed` the last pushed commit. */
 interface Known {
   entries: number;
-  /** By branch. */
+  /** Pull request URLs by branch. */
   readonly urls: Map<string, string>;
   pushed: string | null;
   history?: { readonly key: string; readonly found: Promise<{ readonly landed: Set<string>; readonly pushed: Set<string> }> };
@@ -38,12 +42,15 @@ export class Deliveries {
     this.#repository = repository;
   }
 
-  /** Call it after moving the branch. */
+  /** Drops the cached HEAD. Call it after moving the branch. */
   refresh(): void {
     this.#head = null;
   }
 
-  /** `startedAt` tells the run from an earlier one with its number, and `landed` is the number of its landed tasks. */
+  /**
+   * Returns the deliveries of a run. `startedAt` distinguishes it from an earlier run with the same number, and `landed` is the
+   * number of its landed tasks.
+   */
   async read({
     run,
     startedAt,
@@ -57,7 +64,7 @@ export class Deliveries {
     const known: Known = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
     this.#runs.set(`${run} ${startedAt}`, known);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
-    // A damaged run must not hide the others from a list. It shows no delivery, and `skein verify` names the damage.
+    // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
     await this.#readLedger(run, known).catch(() => {});
     const [commit, branch = 'HEAD'] = await this.#readHead();
     const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;

@@ -1,4 +1,7 @@
-/** `skein task add` and `skein task cancel`: hands the request to a live run, and reports what its committed state then shows. */
+/**
+ * Implements `skein task add` and `skein task cancel`. It sends the request to a live run, and reports the result from the run's
+ * committed state.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -12,11 +15,14 @@ import type { AddedTasks, AddTaskOptions, NewTask, RunView, TaskEditOptions } fr
 import type { ReviewSite } from './review-run.ts';
 import { personOf, sendSigned, type SignedVerb, wellFormed } from './signed-commands.ts';
 
-const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // the rest of the request
+const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // leaves space for the rest of the request
 const POLL_MS = 200;
-/** Between the requests of one call, well within the rate of a person's commands that freezes everything (`HALT_RULES`). */
+/**
+ * The pause between the requests of one call. It keeps them well below the command rate that triggers an automatic halt
+ * (`HALT_RULES`).
+ */
 const PACE_MS = 3000;
-const TRIES_MAX = 50; // a host that has just opened its store does not listen yet
+const TRIES_MAX = 50; // a host that has just opened its store may not be listening yet
 
 type Site = Omit<ReviewSite, 'open'>;
 type Edited = Promise<Outcome<work.TaskRecord>>;
@@ -38,7 +44,8 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
       return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
     }
     const spec = parsed.tasks[0]!;
-    const request = requestOf(run, by, { ...spec, id: task.id || spec.id }); // the parser would rename an id that is taken
+    // Keep the given id, which the parser would rename if it is taken.
+    const request = requestOf(run, by, { ...spec, id: task.id || spec.id });
     const tooLarge = whyTooLarge(request);
     if (tooLarge !== null) return refuse('usage', `the task ${tooLarge}`, [], 'shorten it, or point to a file');
     if (ids.includes(request.task))
@@ -49,7 +56,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const holder = after.ok ? after.value.view.tasks.find((one) => one.spec.id === request.task) : undefined;
     if (isRecordOf(request, holder)) return { ok: true, value: holder! };
     if (task.id || holder === undefined) return added;
-    // Another caller has taken the derived id meanwhile, so the next one is derived.
+    // Another caller took the derived id in the meantime, so loop to derive a new one.
   }
 }
 
@@ -96,8 +103,8 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
 }
 
 /**
- * Sends the requests in order until the run's committed state has all of them. The run ignores an id that it has, so sending one twice
- * adds it once. Without `wait`, nothing is sent unless the queue has room for all.
+ * Sends the requests in order until the run's committed state has all of them. The run ignores an id that it already has, so
+ * resending is safe. Without `wait`, nothing is sent unless the run has capacity for all.
  */
 async function enqueue(
   site: Site,
@@ -132,7 +139,7 @@ async function enqueue(
   }
 }
 
-/** As many of the first requests as fit in one. */
+/** Combines as many of the leading requests as fit into one. */
 function batchOf([first, ...others]: readonly work.AddTask[]): work.AddTask {
   const more: NonNullable<work.AddTask['more']> = [];
   let bytes = bytesOf(first!);
@@ -148,7 +155,7 @@ function bytesOf(value: object): number {
   return Buffer.byteLength(JSON.stringify(value));
 }
 
-/** '' once the run has handled it, null if no host listens, and otherwise what failed. */
+/** Returns '' once the run has handled the request, null if no host is listening, and otherwise the error. */
 async function send(site: Site, verb: SignedVerb, request: work.CancelTask): Promise<string | null> {
   const reply = await sendSigned(site.places, verb, request);
   if (reply.kind === 'no-answer') return reply.detail;
@@ -188,7 +195,10 @@ function isRecordOf(request: work.AddTask, record: work.TaskRecord | undefined):
   return record?.addedBy === request.by && contentOf(record.spec) === contentOf(request);
 }
 
-/** What a run was started with was shown in its plan and approved, so an added task brings no command, agent or waiver of its own. */
+/**
+ * Returns why a task cannot be added, or null. The user approved only the run's original plan, so an added task may not bring its
+ * own commands, agent or review waivers.
+ */
 function whyNotAddable(
   { checks, agent, allow, mends, given, directory }: work.TaskSpec,
   runDirectory: string | undefined,
