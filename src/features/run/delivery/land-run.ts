@@ -1,4 +1,7 @@
-/** `skein land`: checks a run's commits against the branch that is checked out, then moves that branch. */
+/**
+ * Implements `skein land`: it runs the checks on a run's commits as applied to the user's checked-out branch, and then moves that
+ * branch.
+ */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -73,7 +76,8 @@ export async function landRun(
   };
   const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
-  // A generator may write a timestamp, which would give the same plan another commit each time.
+  // With regenerated files, identify the plan by its original commits. A generator may write a timestamp, which changes the
+  // result each time.
   const to = rebase === undefined ? plan.to : plan.commits.map(({ was }) => was).join(' ');
   const id = sha256Hex(`${plan.branch} ${plan.from} ${to}`).slice(0, 16);
   if (options.dryRun === true)
@@ -83,7 +87,7 @@ export async function landRun(
     return refuse('refused', what, [], `skein land ${run} --dry-run`);
   }
   const checked = await recheck(site, view, plan).catch((error: unknown) => error as Error);
-  const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
+  const since = await halts.refusal(scopes); // a halt during the checks must keep the branch from moving
   if (since !== null) return { ok: false, problem: since };
   if (checked instanceof Error) throw checked;
   if (checked.violations.length > 0) {
@@ -116,7 +120,7 @@ export async function landRun(
     rebased: (message, later) => withVerdict(message, checked.verdicts, later),
   });
   if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
-  const meanwhile = await halts.refusal(scopes); // hooks take their time
+  const meanwhile = await halts.refusal(scopes); // check again, because hooks can take a long time
   if (meanwhile !== null) return { ok: false, problem: meanwhile };
   const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
@@ -131,7 +135,10 @@ function scopesOf({ run: { spec } }: RunView): string[] {
   return [`run/${spec.run}`, ...(spec.scopes ?? [])];
 }
 
-/** Hooks run outside the sandbox, where a write through a link would change the user's own packages. */
+/**
+ * Gives the commit hooks private copies of the dependencies. Hooks run outside the sandbox, where a write through a link would
+ * change the user's own packages.
+ */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
   const { provide } = await import('../adapters/environment/dependencies.ts');
   const { freshCopies } = await import('../adapters/environment/private-copies.ts');
@@ -140,31 +147,36 @@ async function provideCopies(tree: string, repository: string, { prepared }: Pla
   await copies.dropUnusedModules();
 }
 
-/** After a conflict, the tasks that neither have one nor need a task that has one can still land. */
+/**
+ * Suggests the next command. After a conflict, the tasks that neither conflict nor depend on a conflicting task can still land.
+ */
 function nextStep(view: RunView, { todo, tasks }: Refusal): string {
   if (tasks === undefined) return todo;
   const blocked = new Set(tasks.conflicting);
-  // A set's iterator also visits what is added meanwhile.
+  // A set's iterator also visits entries added during the loop, so this finds indirect dependents too.
   for (const id of blocked) for (const { spec } of view.tasks) if (spec.needs.includes(id)) blocked.add(spec.id);
   const free = tasks.others.filter((id) => !blocked.has(id));
   if (free.length === 0) return todo;
   return `land the other tasks by name: skein land ${view.run.spec.run} ${free.join(' ')}; or ${todo}`;
 }
 
-/** True when the run itself landed work that a check could not judge: that was allowed or approved, or no task was given. */
+/**
+ * Whether the run itself landed work that a check could not judge, because that was allowed or approved, or the run had no
+ * user-written task.
+ */
 function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
   if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
   return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
 }
 
-/** The run's trailers speak of another tree. What was verified there was not verified again on this one. */
+/** Rewrites the trailers of a rebased commit. The run's verdict and verification were about another tree, and no longer apply. */
 function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number): string {
   return message
     .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
     .replace(/^Skein-Completion: .*$/m, () => `Skein-Completion: ${completionText(verdicts, [])}`);
 }
 
-/** The run's checks on exactly the tree that would be landed, against a baseline of today's HEAD. Verdicts already known are used. */
+/** Runs the run's checks on the exact commit `plan.to`, with `plan.from` as the baseline. Cached verdicts are reused. */
 export async function recheck(
   { io: gitIo, repository, places }: LandSite,
   view: RunView,
@@ -211,7 +223,10 @@ export async function recheck(
   });
 }
 
-/** A commit that gets another parent has its derived files regenerated, as in the landing queue. */
+/**
+ * Returns a rebase function that regenerates derived files, as the landing queue does, or undefined if the run has no such
+ * command.
+ */
 export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, view: RunView): Rebase | undefined {
   const [{ spec }, { tasks }, scopes] = [view.run, view, scopesOf(view)];
   if (spec.regenerate === undefined) return undefined;
@@ -233,7 +248,7 @@ export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, 
     });
 }
 
-/** Runs activities of the run outside its host, under a process supervisor of their own. */
+/** Runs activities of the run outside its host, under their own process supervisor. */
 async function withActivities<T>(
   places: Places,
   spec: RunView['run']['spec'],
@@ -259,7 +274,7 @@ async function withActivities<T>(
   });
   const pure = pureThread();
   try {
-    // Of the table only compose, baseline and checks are used, and those know no services.
+    // Only the compose, baseline and check activities are used, and they need no services.
     const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
     const table = workTable({
       places,

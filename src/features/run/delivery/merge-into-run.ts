@@ -1,4 +1,7 @@
-/** `Runs.merge`: asks a run to merge a commit into its branch, in the run's process or by resuming the run. */
+/**
+ * Implements `Runs.merge`, which asks a run to merge a commit into its branch. The request goes to the live run, or resumes the
+ * run if it has ended.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -52,7 +55,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
   });
 }
 
-/** The task whose agent knows the conflicting files best. */
+/** Chooses the task whose agent should resolve the conflicts, preferring the last one that changed a conflicting file. */
 function resolverOf({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
   const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;
   const able = tasks.filter((task) => whyNoReply(run, tasks.length, current(task), { text: '' }) === null);

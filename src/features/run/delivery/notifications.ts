@@ -1,4 +1,7 @@
-/** Tells a person, by a command or a webhook, that a task needs input or review. A marker file keeps a resume from telling it again. */
+/**
+ * Notifies a person, through a command or a webhook, that a task needs input or review. A marker file prevents duplicates after a
+ * resume.
+ */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -12,7 +15,7 @@ import { asUser } from './as-user.ts';
 const TIMEOUT_MS = 10_000;
 
 export class Notifier {
-  /** What was sent, for the ledger. It names neither the command nor the URL, which may hold a secret. */
+  /** The notifications that were sent, for the ledger. They name neither the command nor the URL, which may contain a secret. */
   readonly sent: Extract<work.OutwardAction, { sent: 'notification' }>[] = [];
   readonly #repository: string;
   readonly #target: string;
@@ -28,7 +31,7 @@ export class Notifier {
     this.#seen = new Set(existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : []);
   }
 
-  /** Call it with every state of the run. */
+  /** Sends notifications for the tasks that newly need a person. Call it with every new state of the run. */
   see({ run, tasks }: RunView): void {
     for (const task of tasks) {
       if (task.state !== 'needs-input' && task.state !== 'held') continue;
@@ -51,13 +54,15 @@ export class Notifier {
     }
   }
 
-  /** Waits for what is being sent, and returns a sentence for each failure. */
+  /** Waits for pending notifications, and returns a message for each failure. */
   async close(): Promise<readonly string[]> {
     await this.#sending;
     return [...this.#failures];
   }
 
-  /** `text` is what chat services show. They would read markup in it, so the agent's words are in `message` only. */
+  /**
+   * Builds the JSON payload. Chat services show `text` and interpret markup in it, so the agent's output goes only in `message`.
+   */
   #documentOf(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
     const [task, isHeld] = [shellWord(spec.id), state === 'held'];
     const next = isHeld ? `skein review ${run} ${task}` : `skein reply ${run} ${task} -m TEXT`;
@@ -86,7 +91,7 @@ export class Notifier {
       body,
       signal: AbortSignal.timeout(TIMEOUT_MS),
     };
-    // The error of fetch may quote the URL, which is often the webhook's secret.
+    // Discard the error of fetch, because it may quote the URL, which is often the webhook's secret.
     const response = await fetch(this.#target, { ...request, redirect: 'error' }).catch(() => null);
     await response?.body?.cancel();
     if (response?.ok !== true)

@@ -1,4 +1,4 @@
-/** `skein pr RUN`: pushes a run's branch and opens or updates its pull request. */
+/** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
 import { unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
@@ -33,7 +33,10 @@ export function publishRun(
   });
 }
 
-/** Merges what people pushed to the branch, and a base that conflicts with it. `isPushed`: the remote has all of the run's branch. */
+/**
+ * Has the run merge the commits that people pushed to its branch, and the base branch if it conflicts. Returns the updated view
+ * as `now`, and `isPushed` if the remote already has all of the run's branch.
+ */
 async function catchUp(
   { io, repository }: LandSite,
   service: PullRequestService,
@@ -45,7 +48,7 @@ async function catchUp(
   const objects = await objectsOf(io, repository);
   const [pushed, base] = [await service.fetchBranch(`skein/${run}`), await service.fetchBase()];
   const isPushed = pushed !== null && (await contains(io, objects, pushed, history.tip));
-  // Another clone may have a run of the same number. The push then fails.
+  // The remote branch may belong to another clone's run with the same number. Do not merge it, and let the push fail.
   if (pushed !== null && !isPushed && !history.landings.some(madeFrom(await history.since(pushed)))) return {};
   const conflictsWithBase = async (head: string): Promise<boolean> =>
     base !== null &&

@@ -1,6 +1,7 @@
 /**
- * `skein pr RUN TASK`: a branch and a pull request for a task with its follow-ups, stacked on those of the tasks that it needs. Each
- * branch grows from what the remote has, so it is never pushed with force. A ref per pull request remembers its number.
+ * Implements `skein pr RUN TASK`: one branch and pull request for a task and its follow-ups, stacked on those of its
+ * dependencies. Each branch only adds to what the remote has, so it is never force-pushed. A git ref per pull request stores its
+ * number.
  */
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -20,7 +21,7 @@ import { cell, pullRequestText } from './pull-request-text.ts';
 import { outcomeOf } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
-/** What the tasks that need a task build on. */
+/** The published work of a task, on which the tasks that depend on it are stacked. */
 interface Stack {
   /** The branches whose pull requests are open. */
   readonly open: readonly (RemoteBranch & { readonly url: string })[];
@@ -28,7 +29,10 @@ interface Stack {
   readonly merged: readonly string[];
 }
 
-/** The first task of each conversation that `named` refers to; without names, of all that have landed. Throws `ProblemError`. */
+/**
+ * Returns the tasks to publish: the original task of each one in `named` (which may be a follow-up), or all landed ones if none
+ * is named. Throws `ProblemError`.
+ */
 export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonly string[]): string[] {
   const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
   const firsts = named.map((id) => {
@@ -62,7 +66,7 @@ export function publishTasks(
     }
     const objects = await objectsOf(site.io, site.repository);
     const publisher = new TaskPublisher({ site, service, objects, base, resolve }, view);
-    // One task's failure does not keep the others from being published.
+    // A task that fails does not prevent the others from being published.
     for (const task of tasks) await outcomeOf(() => publisher.publish(task));
     return publisher.results;
   });
@@ -77,11 +81,11 @@ interface Context {
 }
 
 class TaskPublisher {
-  /** Each task comes after those that it needs. */
+  /** The results, with each task after its dependencies. */
   readonly results: TaskPullRequest[] = [];
   readonly #context: Context;
   readonly #stacks = new Map<string, Promise<Stack>>();
-  /** By task: those that it needs, or whose lines it changes, directly or not. */
+  /** For each task, the tasks that it depends on or whose lines it changes, directly or indirectly. */
   readonly #needs = new Map<string, Set<string>>();
   #view: RunView;
 
@@ -111,7 +115,7 @@ class TaskPublisher {
     const pushed = await service.fetchBranch(branch);
     const needs = new Set(this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#firstOf(id)));
     const asked = new Set<string>();
-    // Each round ends the loop, finds another task to stack on, or has the run merge another commit.
+    // Each iteration finishes, finds another task to stack on, or has the run merge another commit.
     for (;;) {
       const below = await this.#stackOf(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
@@ -138,7 +142,7 @@ class TaskPublisher {
       if (built.ok) {
         const changed = { from: built.from, to: built.commit, commits: own };
         const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(async (error: unknown) => {
-          await service.checkHalts(); // a halt ends the checks
+          await service.checkHalts(); // report a halt as such if it interrupted the checks
           throw error;
         });
         const details = [
@@ -190,7 +194,7 @@ class TaskPublisher {
     }
   }
 
-  /** The branch's next commit, and the one with which its checks are compared. */
+  /** Builds the next commit of the task's branch. `from` is the baseline for its checks. */
   async #build(
     task: string,
     { tip, landings }: RunHistory,
@@ -219,7 +223,7 @@ class TaskPublisher {
       for (const last of stack.merged) {
         const shared = await mergeBase(io, objects, head, last);
         const since = await mergeBase(io, objects, head, commit);
-        // Until the base is merged in, the diff of the pull request shows these commits again.
+        // These commits were squash-merged. Until the base is merged in, the pull request's diff would show them again.
         if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
       }
       if (!isGrowing && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
@@ -236,7 +240,7 @@ class TaskPublisher {
     return { ok: true, commit: head, from: isGrowing ? start : (await mergeBase(io, objects, head, bases[0]!.commit))! };
   }
 
-  /** Publishes these tasks. A branch that another one builds on is left out. */
+  /** Publishes these tasks and returns their combined stack, without the branches that another of them already includes. */
   async #stackOf(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();
     for (const need of needs) stacks.set(need, await this.publish(need));
@@ -247,7 +251,7 @@ class TaskPublisher {
     };
   }
 
-  /** The last commits of the task's merged pull requests, and the URL of its open one. */
+  /** Returns the last commits of the task's merged pull requests, and the URL of its open one. */
   async #pullRequestsOf(task: string): Promise<{ readonly merged: string[]; readonly url: string | undefined }> {
     const { site, service, objects } = this.#context;
     const args = ['--no-literal-pathspecs', 'for-each-ref', '--format=%(refname) %(objectname)', `${this.#refsOf(task)}*`];

@@ -1,4 +1,7 @@
-/** The remote side of `skein pr`: git's remotes, and the pull requests behind them, through `gh` or a configured forge. */
+/**
+ * The remote operations of `skein pr`: fetching and pushing branches, and managing pull requests through `gh` or a configured
+ * forge (GitHub or Gitea).
+ */
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
 import { findOnPath } from '../adapters/agents/presets/presets.ts';
@@ -10,7 +13,7 @@ import { ghFlags, type PullRequestTarget, pullRequestTarget } from './pull-reque
 
 export interface Draft {
   readonly branch: string;
-  /** Undefined: the repository's default branch. */
+  /** The target branch, or undefined for the repository's default branch. */
   readonly base: string | undefined;
   readonly title: string;
   readonly body: string;
@@ -21,16 +24,16 @@ export interface RemoteBranch {
   readonly commit: string;
 }
 
-/** Every method throws `ProblemError`. */
+/** Every method throws `ProblemError` on failure. */
 export class PullRequestService {
   readonly target: PullRequestTarget;
   readonly #site: LandSite;
   readonly #spec: RunView['run']['spec'];
   readonly #forge: Forge | null;
-  /** The command that tries again. */
+  /** The command that error messages suggest for a retry. */
   readonly #again: string;
 
-  /** A string says why no pull request can be opened here. */
+  /** Returns the service, or a string that explains why no pull request can be opened here. */
   static async open(
     site: LandSite,
     { run: { spec } }: RunView,
@@ -60,7 +63,7 @@ export class PullRequestService {
     [this.#site, this.#spec, this.target, this.#forge, this.#again] = [site, spec, target, forge, again];
   }
 
-  /** The branch that the work is meant for; null if the remote lacks it. */
+  /** Fetches the target branch, or returns null if the remote does not have it. */
   fetchBase(): Promise<RemoteBranch | null> {
     return this.#fetch(this.target.receiving, this.target.base);
   }
@@ -69,13 +72,13 @@ export class PullRequestService {
     return (await this.#fetch(this.target.pushUrl ?? this.target.remote, branch))?.commit ?? null;
   }
 
-  /** Never with force, so nothing that a person pushed is lost. */
+  /** Pushes without force, so that nothing a person pushed is lost. */
   async push(source: string, branch: string, next: string = this.#again): Promise<void> {
     await this.checkHalts();
     const { remote } = this.target;
     const commit = (await this.#run(['git', 'rev-parse', '--verify', source], 'git rev-parse')).trim();
     await this.#run(['git', 'push', remote, `${source}:refs/heads/${branch}`], `git push to ${remote}`, next);
-    // A branch may track a URL that has a password.
+    // The remote may be a URL, so strip any password before it is recorded.
     this.#site.onSent?.({ sent: 'push', remote: remote.replace(/\/\/[^/]*@/, '//'), branch, commit });
   }
 
@@ -85,7 +88,10 @@ export class PullRequestService {
     return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url };
   }
 
-  /** Opens or updates it, and keeps people's edits. `known`: the URL of the branch's open pull request, whose base may change. */
+  /**
+   * Opens or updates a pull request, preserving people's edits of its description. `known` is the URL of the branch's open pull
+   * request, whose base may change.
+   */
   async publish(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
     const { url, isNew } = await this.#openOrUpdate(draft, known);
@@ -115,7 +121,7 @@ export class PullRequestService {
       ];
       const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, body);
       if (exitCode === 0) return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
-      // gh knows which open pull request has this head and base, also across forks, and names it.
+      // If an open pull request has this head and base, even across forks, gh's error names its URL.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined)
         throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#again, [stderr.toString().trim()]);
@@ -166,7 +172,7 @@ export class PullRequestService {
   }
 }
 
-/** `skein pr` with the same arguments. */
+/** Formats the `skein pr` command with the same arguments, for a retry. */
 export function commandAgain(words: readonly string[], { remote, base }: PublishOptions): string {
   return [
     'skein pr',

@@ -1,4 +1,7 @@
-/** Where `skein pr` pushes and what it proposes against, by git's own rules for the branch that the run started from. */
+/**
+ * Determines where `skein pr` pushes and which branch its pull request targets, by git's own rules for the branch that the run
+ * started from.
+ */
 import { asUser } from './as-user.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -6,24 +9,24 @@ import type { PublishOptions } from '../types.ts';
 
 export interface PullRequestTarget {
   readonly remote: string;
-  /** Set if the remote is pushed to at another URL than it is fetched from. */
+  /** Set if the remote has a push URL that differs from its fetch URL. */
   readonly pushUrl: string | undefined;
-  /** The remote of the repository that gets the pull request. */
+  /** The remote of the repository that receives the pull request. */
   readonly receiving: string;
-  /** That repository, as `gh` names it. */
+  /** The receiving repository, in the form that `gh` expects. */
   readonly repo: string | undefined;
-  /** The owner of the repository that is pushed to, if that is another one. */
+  /** The owner of the repository that is pushed to, if that is a fork of the receiving one. */
   readonly fork: string | undefined;
   readonly base: string | undefined;
 }
 
-/** For `gh pr create`. */
+/** Returns the arguments for `gh pr create`. */
 export function ghFlags({ fork, repo }: PullRequestTarget, branch: string, base: string | undefined): string[] {
   const flags = { '--head': fork === undefined ? branch : `${fork}:${branch}`, '--base': base, '--repo': repo };
   return Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
 }
 
-/** Null if the repository has no remote. */
+/** Resolves the target from the options and git's configuration. The value is null if the repository has no remote. */
 export async function pullRequestTarget(
   repository: string,
   { run, baseBranch }: { readonly run: string; readonly baseBranch?: string },
@@ -46,14 +49,14 @@ export async function pullRequestTarget(
       known,
       `skein pr ${run} --remote NAME`,
     );
-  // A branch may track a URL, as after `gh pr checkout`.
+  // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   if (!remotes.includes(remote) && (options.remote !== undefined || hosted(remote) === null))
     return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
 
   const base =
     options.base ?? (tracked === undefined ? undefined : ofBranch('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
   if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
-  // In a fork the pull request goes to the parent: the remote that the branch follows, the one chosen for gh, or `upstream`.
+  // In a fork, the pull request goes to the parent: the remote that the branch tracks, gh's default repository, or `upstream`.
   const receiving =
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
@@ -67,18 +70,18 @@ export async function pullRequestTarget(
 
 interface Hosted {
   readonly owner: string;
-  /** `[HOST/]OWNER/REPO`, as gh takes it. */
+  /** `[HOST/]OWNER/REPO`, as gh expects it. */
   readonly name: string;
 }
 
-/** Whether the base is a branch of the fork that `upstream`, as far as it was fetched, does not have. */
+/** Whether the base branch exists in the fork but not among the fetched branches of `upstream`. */
 async function isOnlyInFork(repository: string, fork: string, base: string | undefined): Promise<boolean> {
   const has = async (refs: string): Promise<boolean> =>
     (await asUser(repository, ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`])).stdout.length > 0;
   return base !== undefined && (await has(`${fork}/${base}`)) && (await has('upstream')) && !(await has(`upstream/${base}`));
 }
 
-/** By the URL as it is written, or as `insteadOf` expands it. */
+/** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
 async function placeOf(repository: string, remote: string, url: string = remote): Promise<Hosted | null> {
   return hosted(url) ?? hosted((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim());
 }
@@ -89,7 +92,7 @@ function hosted(url: string): Hosted | null {
       url,
     ) ?? [];
   if (host === undefined) return null;
-  // An SSH alias such as `github-work` is not a host that gh could ask.
+  // An SSH alias such as `github-work` is not a real host, so assume GitHub.
   const isDefault = !/\.[a-z]+$/i.test(host) || /(^|\.)github\.com$/i.test(host);
   return { owner: owner!, name: `${isDefault ? '' : `${host}/`}${owner}/${name}` };
 }

@@ -1,4 +1,7 @@
-/** The title and Markdown body of a pull request, from the records of a run. What users and agents wrote stays plain text. */
+/**
+ * Builds the title and Markdown body of a pull request from the records of a run. Text from users and agents is escaped, so that
+ * it stays plain text.
+ */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../core/contracts/index.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
@@ -7,7 +10,7 @@ import type { RunView } from '../types.ts';
 const VIOLATIONS_SHOWN = 3; // per attempt
 const FILES_SHOWN = 5;
 const TITLE_CHARS_MAX = 100;
-/** GitHub refuses a body of more than 65,536 characters, and people add to it. */
+/** Limits per section. GitHub rejects a body of more than 65,536 characters, and people may add to it. */
 const LIST_CHARS_MAX = 5000;
 const QUOTED_CHARS_MAX = 12_000;
 const STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
@@ -15,8 +18,8 @@ const STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'fail
 type Task = work.TaskRecord;
 
 /**
- * Describes the landed work of a run, or of one `task` with its follow-ups: what was asked, what changed, the evidence and the cost.
- * `verdicts` are those of the proposed commit, if that is not one of the run.
+ * Describes the landed work of a run, or of one `task` with its follow-ups: the request, the changes, the evidence and the cost.
+ * Pass `verdicts` if the proposed commit was checked separately from the run.
  */
 export function pullRequestText(
   { run, tasks: all }: RunView,
@@ -110,7 +113,7 @@ function rejectionsOf({ spec, attempts }: Task): string[] {
   );
 }
 
-/** Of these tasks, or with null of the whole run. */
+/** Formats the cost of these tasks, or of the whole run if `tasks` is null. */
 function costText(run: work.RunRecord, tasks: readonly Task[] | null): string {
   const attempts = tasks?.flatMap((task) => task.attempts).filter(({ endedAt }) => endedAt !== null);
   const spent = attempts?.reduce((sum, { cost, reviewCost = 0 }) => sum + (cost ?? 0) + reviewCost, 0) ?? run.spent;
@@ -127,7 +130,10 @@ function dollars(micros: number): string {
   return `$${micros === 0 || micros >= 10_000 ? (micros / 1e6).toFixed(2) : (micros / 1e6).toPrecision(2)}`;
 }
 
-/** A code block, where words link to nothing, mention nobody, close no issue, and cannot imitate the comments that mark Skein's part. */
+/**
+ * Wraps text in a code block, where it cannot link, mention a person, close an issue, or imitate the HTML comments that delimit
+ * Skein's part of the description.
+ */
 function fenced(whole: string): string {
   const lines = whole.replaceAll('\t', '    ').split(/\r?\n/);
   const text = shortened(lines.map(oneLine).join('\n').trim(), QUOTED_CHARS_MAX / 2).replaceAll('<!--', '<\u200B!--');
@@ -135,7 +141,7 @@ function fenced(whole: string): string {
   return `${fence}text\n${text}\n${fence}`;
 }
 
-/** Text inside a Markdown table or list: it forms no markup, HTML or link, and refers to no person or issue. */
+/** Escapes text for a Markdown table or list, so that it forms no markup, HTML or link, and mentions no person or issue. */
 export function cell(text: string): string {
   return oneLine(text)
     .replaceAll('&', '&amp;')

@@ -1,4 +1,7 @@
-/** `skein reply` and `skein open`: gives a task a person's message and edits, in the run's process or by resuming the run. */
+/**
+ * Implements `skein reply` and `skein open`. A reply sends a person's message and edits to a task, through the live run or by
+ * resuming the run.
+ */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
@@ -11,12 +14,12 @@ import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
 
-// A host that is starting or closing owns the store, but does not listen.
+// Delivery is retried, because a host that is starting or closing has the store open but is not listening.
 export const TRIES_MAX = 150;
 const RETRY_MS = 200;
 
 export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
-  /** Starts a session for the reply. */
+  /** Resumes the run with the reply. */
   resume(reply: work.Reply): Promise<Outcome<LiveRun>>;
 }
 
@@ -44,7 +47,7 @@ export function replyToTask(
       const current = findTask(view, task);
       if (view.tasks.some((one) => hasReply(one, id))) {
         const stored = current.messages?.find((one) => one.id === id);
-        // The text of an old message may have been emptied.
+        // An empty stored text matches anything, because old messages are emptied to fit the record.
         if (stored === undefined || (stored.text !== '' && stored.text !== text))
           throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
         await edits?.markHandedIn();
@@ -84,11 +87,11 @@ export function checkedId(id: string): string {
   throw failure('usage', 'the id of a reply has 1 to 100 printable ASCII characters, without spaces', '');
 }
 
-/** One try to give the run a reply. Returns the run if it was resumed for that. */
+/** Makes one attempt to deliver a reply. Returns the run if it had to be resumed, and otherwise null. */
 export async function handOver(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
   if (live) return send(site, reply).then(() => null);
   const opened = await site.resume(reply);
-  // Another reply may have resumed the run meanwhile.
+  // If another reply resumed the run in the meantime, this is no error and the caller retries.
   return opened.ok || !unwrap(await site.read()).live ? unwrap(opened) : null;
 }
 
@@ -96,7 +99,7 @@ async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const answer = await sendSigned(places, 'reply', reply);
   const detail =
     answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
-  // A run that has just ended rejects it, and is resumed in the next round.
+  // A run that has just ended rejects the reply, and is resumed on the next try.
   if (detail !== null && !detail.endsWith('is closed')) throw failure('refused', detail, `skein status ${reply.run}`);
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
 }
@@ -108,6 +111,7 @@ export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
   throw failure('usage', `run ${run.spec.run} has no task ${id}${hint(id, ids)}`, `skein status ${run.spec.run}`);
 }
 
+/** Runs an operation, and converts a thrown `ProblemError` to a failed outcome. */
 export async function outcomeOf<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
   try {
     return { ok: true, value: await operation() };

@@ -1,4 +1,7 @@
-/** For `skein land` and `skein pr`: has a run merge a commit, and waits until that has landed or needs a person. */
+/**
+ * Resolves merge conflicts for `skein land` and `skein pr`. It asks the run to merge a commit, and waits until that merge has
+ * landed or needs a person.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -11,7 +14,9 @@ import type { ReplySite } from './reply-to-task.ts';
 
 const POLL_MS = 500;
 
-/** Resolves with the run once its branch has the commit. `what` names the commit for people. Throws `ProblemError`. */
+/**
+ * Resolves with the run's view once its branch has the commit. `what` describes the commit in messages. Throws `ProblemError`.
+ */
 export type Resolver = (commit: string, what: string, task?: string) => Promise<RunView>;
 
 export function resolverOf(site: ReplySite, run: string, options: ResolveOptions): Resolver {
@@ -23,7 +28,7 @@ export function resolverOf(site: ReplySite, run: string, options: ResolveOptions
     const inTheWay =
       before.view.tasks.find((one) => one.merge !== undefined && needsPerson(one)) ??
       (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
-      // Resuming the run would pay for these too.
+      // Resuming the run would also continue these tasks, and spend money on them.
       before.view.tasks.find((one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)));
     if (inTheWay !== undefined) throw unfinished(before.view.run, inTheWay);
     const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));

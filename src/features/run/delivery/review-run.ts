@@ -1,4 +1,7 @@
-/** `skein approve` and `skein reject`: hands a decision to the run's host, or opens the run for it, and waits for the result. */
+/**
+ * Implements `skein approve` and `skein reject`. It sends the decision to the run's host, or opens the run for it, and waits for
+ * the result.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
@@ -13,7 +16,7 @@ const COMMENT_MAX = 8000;
 export interface ReviewSite {
   readonly repository: string;
   readonly places: Places;
-  /** The run's committed state, and whether a process is working on it. */
+  /** Returns the run's committed state, and whether a process has the run open. */
   read(): Promise<Outcome<{ readonly view: RunView; readonly live: boolean }>>;
   open(view: RunView, review: work.Review): Promise<Outcome<LiveRun>>;
 }
@@ -26,12 +29,15 @@ export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecis
   if (!asked.ok) return asked;
   const review = asked.value;
   const { step, fence } = taskOf(before.value.view, wish.task)!;
-  /** The sitting that was told. One that ends at that moment ignores it. */
+  /**
+   * The number of the session (`sittings`) that received the decision. A session that is just ending ignores it, so it is sent to
+   * the next one too.
+   */
   let sent: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
     const task = taskOf(view, wish.task)!;
-    // An approval that ends in another hold has started new steps.
+    // If an approved change is held again, its step number has advanced.
     const taken = task.state !== 'held' || task.step !== step;
     if (taken && (!live || task.landing === null)) return confirmed(view, review, fence);
     if (!live) {
@@ -51,7 +57,7 @@ export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecis
   }
 }
 
-/** Someone else may have decided first, and then the run ignored this decision. */
+/** Checks that this decision was the one recorded. The run ignores it if another person decided first. */
 function confirmed(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
   const { state, attempts } = taskOf(view, task)!;
   const { approval, violations } = attempts.find((attempt) => attempt.fence === fence)!;

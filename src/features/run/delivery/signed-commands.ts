@@ -1,4 +1,7 @@
-/** What a person tells a live run over its control socket. Each command proves that its sender can read the run's key, which agents cannot. */
+/**
+ * Signs the commands that a person sends to a live run over its control socket. An HMAC proves that the sender can read the run's
+ * key, which agents cannot.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
@@ -15,7 +18,7 @@ interface OfRun {
   readonly run: string;
 }
 
-/** An answer means that the run has durably handled the command, which it may have ignored. */
+/** Sends a signed command. An answer means that the run has durably handled it, although it may have ignored it. */
 export async function sendSigned(places: Places, verb: SignedVerb, data: OfRun): Promise<HostReply> {
   return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await proofOf(places, verb, data) }, HOST_ANSWERS_MS);
 }
@@ -32,7 +35,7 @@ async function proofOf(places: Places, verb: SignedVerb, data: OfRun): Promise<s
     .digest('hex');
 }
 
-/** The name for the ledger: the one that was given, else the one that git would commit under, else the login name. */
+/** Returns the person's name for the ledger: the given one, or else git's committer, or else the login name. */
 export async function personOf(repository: string, given = ''): Promise<string> {
   if (given !== '') return wellFormed(given.slice(0, NAME_MAX));
   const ident = await asUser(repository, ['git', 'var', 'GIT_COMMITTER_IDENT']);
@@ -41,11 +44,11 @@ export async function personOf(repository: string, given = ''): Promise<string> 
   try {
     return userInfo().username;
   } catch {
-    return `uid ${process.getuid?.() ?? 0}`; // a container may have no entry for its user
+    return `uid ${process.getuid?.() ?? 0}`; // a container may have no passwd entry for its user
   }
 }
 
-/** A message cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
+/** Replaces lone surrogates, which a message cannot contain, by a round trip through UTF-8. */
 export function wellFormed(text: string): string {
   return Buffer.from(text).toString();
 }

@@ -1,6 +1,7 @@
 /**
- * `skein open`: a git worktree with a task's work, for a person to edit. A ref marks what the checkout held when it was opened or last
- * handed in. The edits since then are merged with the task's latest work, so neither side's changes are lost.
+ * Implements `skein open`: a git worktree with a task's work, for a person to edit. A ref marks the checkout's content when it
+ * was opened or its edits were last submitted. Edits since then are merged with the task's latest work, so that neither side's
+ * changes are lost.
  */
 import { existsSync } from 'node:fs';
 import { copyFile, mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -25,24 +26,27 @@ export interface CheckoutSite {
 /** A person's version of a task's change. */
 export interface Edits {
   readonly edit: NonNullable<work.Reply['edit']>;
-  /** Call it once the run has them. */
+  /** Marks the edits as submitted. Call it once the run has received them. */
   markHandedIn(): Promise<void>;
 }
 
-/** Creates the checkout, or brings one without edits up to date. */
+/** Creates the checkout, or updates an existing one if it has no new edits. */
 export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<TaskCheckout> {
   const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
   const { commit } = latestWork(run, task);
   if (existsSync(path)) {
     if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true };
-    await git(path, 'add', '--all'); // so that files which were handed in and are gone now are removed
+    await git(path, 'add', '--all'); // lets the checkout below remove submitted files that no longer exist
     await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
   } else await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
   await git(site.repository, 'update-ref', ref, commit);
   return { path, hasEdits: false };
 }
 
-/** Null if the task has no checkout, or that has no new edits. Throws `ProblemError` if they conflict with newer work. */
+/**
+ * Commits the checkout's new edits. Returns null if there is no checkout or no new edit, and throws `ProblemError` if the edits
+ * conflict with newer work.
+ */
 export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<Edits | null> {
   const { io, repository, places } = site;
   const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
@@ -67,7 +71,7 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
   };
 }
 
-/** The paths of the run's checkouts that have edits which were not handed in. */
+/** Returns the paths of the run's checkouts that have unsubmitted edits. */
 export async function editedCheckouts(site: CheckoutSite, run: string): Promise<string[]> {
   const all = await checkoutsOf(site, run);
   const trees = await Promise.all(all.map(({ path, ref }) => editedTree(path, ref).catch(() => 'unknown')));
@@ -89,13 +93,15 @@ function placeOf({ places }: CheckoutSite, run: string, slug: string): { readonl
   return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
 }
 
-/** The newest change that has not landed, with its parent; or else the run's tip. */
+/** Returns the task's newest change that has not landed, with its parent, or else the tip of the run's branch. */
 function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly commit: string; readonly base: string } {
   const last = task.state === 'landed' ? undefined : task.attempts.findLast(({ change }) => change !== null);
   return last === undefined ? { commit: tip, base: tip } : { commit: last.change!, base: last.base };
 }
 
-/** The tree of the checkout's files, whether or not they are staged or committed. Null if it is the one that `ref` marks. */
+/**
+ * Returns the tree of the checkout's files, whether or not they are staged or committed, or null if it equals the tree of `ref`.
+ */
 async function editedTree(path: string, ref: string): Promise<string | null> {
   // Without its .git file, git would act on the repository around the checkout.
   if (!existsSync(join(path, '.git')))
@@ -116,7 +122,7 @@ function git(cwd: string, ...args: readonly string[]): Promise<string> {
   return gitWith([], cwd, args);
 }
 
-/** With the user's filters, but without hooks: the checkout holds files that an agent wrote and nobody has reviewed. */
+/** Runs git with the user's filters but without hooks, because the checkout contains unreviewed files that an agent wrote. */
 async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
   const own = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
   const { exitCode, stdout, stderr } = await asUser(cwd, ['env', ...own, 'git', '-c', 'core.hooksPath=/dev/null', ...args]);

@@ -1,6 +1,7 @@
 /**
- * Has an agent draft a task file in a private clone, and sends the errors of an invalid draft back to it. Only the draft leaves the
- * clone. It is kept in the state directory until the task file is written.
+ * Has an agent draft a task file from a specification, in a private clone. The errors of an invalid draft are sent back to the
+ * agent for another attempt. Only the draft leaves the clone, and it is kept in the state directory until the task file is
+ * written.
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -21,12 +22,12 @@ import { draftFileOf, draftingText, judgeDraft, SPEC_FILE, type Verdict } from '
 import { describeLimit, DraftSpending } from './spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
 
-/** Of the name that stands in for a run's number. */
+/** The prefix of the name that drafting uses in place of a run number. */
 export const DRAFT_PREFIX = 'draft-';
 
 export interface DraftJob extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
   readonly run: string;
-  /** With one agent and one task, whose text is replaced. */
+  /** A prepared run with one agent and one task, whose text is replaced by the drafting instructions. */
   readonly prepared: Prepared['spec'];
   readonly spec: Spec;
   readonly output: Output;
@@ -49,7 +50,7 @@ class Drafting {
   #stopped: Problem | null = null;
   #attempts = 0;
   #isKept = false;
-  /** What the running attempt has reported. */
+  /** The usage that the running attempt has reported. */
   #usage: work.AgentUsage | null = null;
 
   constructor(job: DraftJob) {
@@ -96,13 +97,13 @@ class Drafting {
     const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
       drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
       kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
-      hold: async () => {}, // of other agents
+      hold: async () => {}, // concerns other agents only
     });
     signal?.addEventListener('abort', interrupt);
     if (signal?.aborted === true) interrupt();
     const onUsage = (_: unknown, usage: work.AgentUsage): Promise<void> => {
       this.#usage = usage;
-      return this.#spending.record(usage.cost).catch(() => {}); // the total is recorded at the end
+      return this.#spending.record(usage.cost).catch(() => {}); // the total is recorded again at the end
     };
     let host: UnrecordedRun | null = null;
     try {
@@ -111,7 +112,7 @@ class Drafting {
     } catch (error) {
       const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
       if (this.#stopped === null && !isExpected) throw error;
-      // The supervisor may act on a halt before this process hears of it.
+      // The process supervisor may act on a halt before this process sees it.
       const kind = error instanceof InterruptedError ? 'policy' : 'missing';
       return (
         this.#stopped ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
@@ -136,7 +137,7 @@ class Drafting {
       { run, repository, task: task.id, fence: 1, base, from: null, setup: null, sandbox },
       io,
     );
-    // The repository may have files or links with these names.
+    // Remove these first, because the repository may have files or links with the same names.
     await Promise.all([name, SPEC_FILE].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
     await writeFile(join(workspace, SPEC_FILE), spec.text);
 
@@ -165,7 +166,7 @@ class Drafting {
         sandbox,
       };
       const result = await this.#charged(() => table['work.agent'](payload, io), budget.value).catch(async (error: unknown) => {
-        await this.#judge(join(workspace, name)); // keeps what an interrupted agent has written
+        await this.#judge(join(workspace, name)); // saves what an interrupted agent has written
         throw error;
       });
       session = result.session;
@@ -178,7 +179,7 @@ class Drafting {
         await sleep(until - Date.now(), undefined, { signal: io.signal });
         continue;
       }
-      // The draft of an agent that failed may be valid and yet incomplete.
+      // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
       const failure = wordsOfEnding(result, run).split('\n')[0]!;
       if (failure === '' && verdict.ok) return verdict;
       errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
@@ -207,7 +208,7 @@ class Drafting {
     }
   }
 
-  /** Keeps the draft, whatever the verdict. */
+  /** Validates the draft, and saves a copy whether or not it is valid. */
   async #judge(path: string): Promise<Valid | (Verdict & { readonly ok: false })> {
     const draft = await readDraft(path);
     if ('error' in draft) return { ok: false, errors: [draft.error] };
@@ -221,7 +222,7 @@ class Drafting {
     return verdict.ok ? { ...verdict, text } : verdict;
   }
 
-  /** What another attempt would not cure. */
+  /** Returns a problem that another attempt would not fix, or null. */
   #fatalProblem({ touched, over, provider }: work.AgentResult): Problem | null {
     const { name } = this.#agent;
     if (touched.length > 0) {

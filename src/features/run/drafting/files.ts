@@ -1,4 +1,7 @@
-/** The files of drafting: the user's specification, the agent's draft in its clone, and the task file. */
+/**
+ * Reads and writes the files involved when an agent drafts a task file: the user's specification, the draft in the agent's clone,
+ * and the resulting task file.
+ */
 import { constants, createReadStream } from 'node:fs';
 import { access, lstat, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, extname, resolve } from 'node:path';
@@ -9,7 +12,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import { decodeText } from '../read-tasks.ts';
 import type { DraftFormat } from './instructions.ts';
 
-const BYTES_MAX = 4 * 1024 * 1024; // a million tokens
+const BYTES_MAX = 4 * 1024 * 1024; // about a million tokens
 const FORMATS: ReadonlyMap<string, DraftFormat> = new Map([
   ['.md', 'md'],
   ['.markdown', 'md'],
@@ -49,7 +52,7 @@ export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>
   return { ok: true, value: { text: `${text.trimEnd()}\n`, notes } };
 }
 
-/** Finds what would keep the task file from being written, before anything is paid for. */
+/** Checks that the task file can be written, before any money is spent. */
 export async function checkOutput(cwd: string, from: string, out: string, force: boolean): Promise<Outcome<Output>> {
   const path = resolve(cwd, out);
   const format = FORMATS.get(extname(path).toLowerCase());
@@ -78,7 +81,10 @@ export async function writeOutput({ path, force }: Output, text: string): Promis
   await (force ? writeAtomic(await realpath(path).catch(() => path), text) : writeFile(path, text, { flag: 'wx' }));
 }
 
-/** The agent controls `path`, and this process is outside its sandbox: a link is not followed, and a pipe is not waited for. */
+/**
+ * Reads the agent's draft. The agent controls `path` and this process is not sandboxed, so it follows no link and does not block
+ * on a pipe.
+ */
 export async function readDraft(path: string): Promise<{ readonly text: string } | { readonly error: string }> {
   const name = basename(path);
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => null);
@@ -93,7 +99,7 @@ export async function readDraft(path: string): Promise<{ readonly text: string }
   }
 }
 
-/** Null if the stream is too long. */
+/** Reads a stream, or returns null if it exceeds `BYTES_MAX`. */
 async function readBounded(stream: Readable): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
   let bytes = 0;
