@@ -1,12 +1,12 @@
-/** The task that has an agent draft a task file, and the rules by which its draft is judged. */
+/** The instructions for an agent that drafts a task file from a specification, and the validation of its draft. */
 import type { work } from '../../../core/contracts/index.ts';
 import { parseTaskFile } from '../read-tasks.ts';
 
 export type DraftFormat = 'md' | 'yaml' | 'json';
 
-/** In the agent's clone. */
+/** The name of the specification in the agent's clone. */
 export const SPEC_FILE = 'skein-spec.md';
-const INLINE_BYTES_MAX = 24 * 1024; // with the instructions it must fit into the text of a task
+const INLINE_BYTES_MAX = 24 * 1024; // with the instructions, it must fit in a task's text
 
 const EXAMPLES: Readonly<Record<DraftFormat, string>> = {
   md: `- [ ] Reject empty names (id: names, claims: src/parser/**, test/parser/**, checks: \`node --test test/parser/names.test.js\`)
@@ -36,7 +36,7 @@ export function draftFileOf(format: DraftFormat): string {
   return `skein-tasks.${format}`;
 }
 
-/** `checks`: the commands that every change of a run must pass. */
+/** Returns the agent's instructions. `checks` are the commands that every change of a run must pass. */
 export function draftingText(spec: string, format: DraftFormat, checks: readonly string[]): string {
   const rules = [
     'Each task goes to a separate coding agent, which sees the repository and that task, but not the specification. Put every requirement that it needs into the text of the task.',
@@ -61,10 +61,10 @@ export type Verdict =
   | { readonly ok: true; readonly tasks: readonly work.TaskSpec[]; readonly notes: readonly string[] }
   | { readonly ok: false; readonly errors: readonly string[] };
 
-/** A draft must be a task file that `skein run` accepts, and may not decide what is the user's to decide. */
+/** Validates a draft. It must be a task file that `skein run` accepts, without the attributes that only the user may set. */
 export async function judgeDraft(text: string, format: DraftFormat): Promise<Verdict> {
   const name = draftFileOf(format);
-  // The reader also takes plain lines as tasks, which would make a task of an apology.
+  // Require a checkbox. The parser also accepts plain lines, and would turn an agent's apology into a task.
   if (format === 'md' && !/^\s*(?:[-*+]|\d+[.)])\s+\[ \]/m.test(text))
     return { ok: false, errors: [`${name} has no open task; start each task with "- [ ] "`] };
   const parsed = await parseTaskFile(Buffer.from(text), name);

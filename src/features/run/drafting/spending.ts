@@ -1,4 +1,4 @@
-/** What the attempts at one draft have used, under the limits of a run and in the daily budget. */
+/** Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. */
 import type { work } from '../../../core/contracts/index.ts';
 import { allot, type Attempted, usedUp, wordsOfOver } from '../../../core/budget/allowance.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -20,15 +20,15 @@ export class DraftSpending {
   readonly #book: string;
   #hasEntry: boolean;
 
-  /** `book`: the path of the daily budget's records. */
+  /** `book` is the path of the daily budget's store. */
   constructor(run: string, agent: work.AgentSpec, limits: work.Limits, book: string) {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#book = book;
-    this.#hasEntry = limits.costMax !== null; // its share of the day may be reserved
+    this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may be reserved
   }
 
-  /** What the next attempt may cost (null: any amount), or the limit that forbids it. */
+  /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
   allot(): Outcome<number | null> {
     const { name } = this.#agent;
     if (this.#spec.limits.costMax !== null && this.unknown > 0)
@@ -54,13 +54,16 @@ export class DraftSpending {
     this.#attempts.push({ agent: this.#agent.name, cost, durationMs, endedAt: Date.now() });
   }
 
-  /** Makes the spending count for the day even if this process is killed. `running`: the cost so far of an attempt in progress. */
+  /**
+   * Writes the spending to the daily budget, so that it counts even if this process is killed. `running` is the cost so far of an
+   * attempt in progress.
+   */
   async record(running: number | null): Promise<void> {
     const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
     await this.#write(spent, Math.max(0, (this.#spec.limits.costMax ?? 0) - spent));
   }
 
-  /** Records the total, and frees the rest of the budget. */
+  /** Records the total, and releases the rest of the reservation. */
   async close(): Promise<void> {
     await this.#write(this.spent, 0);
   }
@@ -72,7 +75,9 @@ export class DraftSpending {
   }
 }
 
-/** A draft has one agent at a time, whose share is the whole limit. */
+/**
+ * Describes a limit that was reached. Drafting runs one agent at a time, so an attempt's share is reported as the whole limit.
+ */
 export function describeLimit({ share, ...over }: work.Over): string {
   return wordsOfOver(share === true ? { ...over, scope: 'run' } : over, over.who, {
     all: 'the draft',

@@ -11,11 +11,11 @@ export interface DraftOptions {
   readonly force?: boolean;
   /** Stops the agent. */
   readonly signal?: AbortSignal;
-  /** Called before each attempt, with its number from 1 and what was wrong with the one before. */
+  /** Called before each attempt, with its number (from 1) and the errors of the previous attempt. */
   readonly onAttempt?: (attempt: number, errors: readonly string[]) => void;
 }
 
-/** What came of drafting a task file. */
+/** The result of drafting a task file. */
 export interface PlanDraft {
   /** Why no task file was written; null if one was. */
   readonly problem: Problem | null;

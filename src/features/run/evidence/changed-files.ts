@@ -1,4 +1,4 @@
-/** The files that one commit changed, and the patch of one of them, so that a change of any size can be shown in parts. */
+/** Reads the files that a commit changed and the patch of each, so that a change of any size can be shown in parts. */
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
@@ -25,7 +25,8 @@ export async function changedFiles(repository: string, commit: string): Promise<
     const why = outputLimit ? 'has too many files to list' : 'is no longer in the repository';
     return refuse('missing', `the change ${commit.slice(0, 12)} ${why}`, [], `git show --stat ${commit}`);
   }
-  // First `:modes ids status`, then one path or two, for each file. Then `added removed path` for each, with two more fields for a rename.
+  // The output has `:modes ids status` and one or two paths for each file. Then follows `added removed path` for each, with two
+  // more fields for a rename.
   const fields = out.split('\0');
   const heads: Pick<ChangedFile, 'path' | 'from' | 'status' | 'modes'>[] = [];
   let at = 0;
@@ -43,17 +44,17 @@ export async function changedFiles(repository: string, commit: string): Promise<
   return { ok: true, value };
 }
 
-/** A unified diff, or why it cannot be given. */
+/** A unified diff, or the reason why it is omitted. */
 export type FilePatch = { readonly patch: string } | { readonly omitted: string };
 
-/** With `isWhole`, every unchanged line is context. */
+/** Returns the patch of one file. With `isWhole`, it includes every unchanged line as context. */
 export async function filePatch(
   repository: string,
   commit: string,
   { path, from, status }: ChangedFile,
   isWhole = false,
 ): Promise<FilePatch> {
-  // A path also matches the files of a directory that replaced it. Those have another status.
+  // A path also matches the files of a directory that replaced it, so filter by status.
   const [letter] = Object.entries(STATUSES).find(([, name]) => name === status)!;
   const paths = from === null ? [path] : [from, path];
   const { code, out, outputLimit } = await diffTree(repository, [
@@ -67,7 +68,10 @@ export async function filePatch(
   return code === 0 && out !== '' ? { patch: out } : { omitted: 'git gave no diff for this path' };
 }
 
-/** The patches of all `changedFiles`, in their order and from one call of git. Null if they are too large together. */
+/**
+ * Returns the patches of all `changedFiles` in order, from a single git call. Returns null if they are too large together or
+ * cannot be read.
+ */
 export async function allPatches(repository: string, commit: string, files: readonly ChangedFile[]): Promise<string[] | null> {
   const { code, out, outputLimit } = await diffTree(repository, ['-p', commit]);
   if (outputLimit || code !== 0) return null;

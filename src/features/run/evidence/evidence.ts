@@ -1,11 +1,11 @@
-/** What a page about a run shows beside its records, read from git and from the ledger. */
+/** Reads the evidence that a run's report shows besides its records: the diffs from git, and the verified ledger. */
 import type { GitIo } from '../adapters/index.ts';
 import { readDiffs } from '../adapters/repository/read-diffs.ts';
 import { readLedger } from '../../../runtime/embedded/store/ledger-page.ts';
 import { verifyRun } from './receipts.ts';
 import type { RunEvidence } from '../types.ts';
 
-const LEDGER_ROWS_MAX = 200; // a page; `skein verify` looks at every entry
+const LEDGER_ROWS_MAX = 200; // rows shown in a report; verification still covers every entry
 
 export async function readEvidence(
   io: GitIo,

@@ -1,7 +1,7 @@
 /**
- * The state of a run, rebuilt from its ledger and from the outcomes whose hashes the ledger holds. It serves to fork a sitting that an
- * earlier version recorded, whose records replay cannot confirm. A change that had not landed becomes an interrupted attempt: the next
- * one starts from its diff, and the result is screened and checked like any other.
+ * Rebuilds the records of a run from its ledger, and from the journaled activity outcomes whose hashes are in the ledger. This
+ * allows forking a session that an earlier version recorded, whose records a replay cannot confirm. A change that had not landed
+ * becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked as usual.
  */
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import { work } from '../../../core/contracts/index.ts';
@@ -13,7 +13,10 @@ import type { RunView } from '../types.ts';
 
 const FILES_IN_RECORD = 50;
 
-/** Of `view` only what `unfounded` compares with the ledger is used. Null for a fork, whose ledger lacks its history. */
+/**
+ * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. It uses only those parts of `view`
+ * that `unfounded` verifies against the ledger.
+ */
 export function rebuiltRun(view: RunView, { entries, lives }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
   for (const { input } of lives.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs)))
@@ -30,7 +33,7 @@ export function rebuiltRun(view: RunView, { entries, lives }: Logs): readonly St
   return state.records();
 }
 
-/** The fields of all kinds of entry; each kind has some of them. */
+/** The fields of all kinds of ledger entry. Each kind has only some of them. */
 type Body = Readonly<{
   forked?: string;
   tasks?: number | readonly string[];
@@ -57,7 +60,7 @@ class Rebuilt {
   readonly #probes: Map<string, work.ProbeRecord>;
   /** The latest result of each activity, by its key. */
   readonly #results = new Map<string, unknown>();
-  /** The task that each landed commit is for. */
+  /** Maps each landed commit to its task. */
   readonly #owners = new Map<string, string>();
   #tip: string;
   #times: { readonly first: number; readonly last: number } | null = null;

@@ -1,6 +1,6 @@
 /**
- * Whether what people are shown of a run follows from its ledger. It stands in records, which whoever has the file can write; entries
- * of the ledger are proven. Without this, a changed record would be a receipt that lies beside a sound ledger.
+ * Verifies that a run's records agree with its ledger. Users are shown the records, which anyone with access to the file can
+ * edit, while ledger entries are signed. Without this comparison, a tampered record could be shown next to a valid ledger.
  */
 import { dirname, join } from 'node:path';
 import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../core/kernel/index.ts';
@@ -19,7 +19,7 @@ import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { LedgerReport, RunView } from '../types.ts';
 import { damagedBlobs, type Referrer } from './stored-blobs.ts';
 
-/** What a run counts up; a fork begins with those of the run that it comes from. */
+/** The running totals of a run. A fork starts with those of its parent. */
 interface Sums {
   readonly landed: number;
   readonly spent: number;
@@ -29,38 +29,38 @@ interface Sums {
 
 interface Attempt {
   readonly agent: string;
-  /** 0 also where nobody knows it: the run counts those. */
+  /** 0 if the cost is unknown. Such attempts are counted in `unknownCosts`. */
   readonly cost: number;
-  /** '' = nobody decided about it: it is at work, was cut short or lost to a rival. */
+  /** The outcome, or '' if there is no verdict: the attempt is running, was interrupted or lost to a competing agent. */
   readonly end: string;
 }
 
-/** What the ledger comes to. What is missing is in no entry of the version that wrote it. */
+/** The state of a run according to its ledger. A field is missing if the version that wrote the ledger did not record it. */
 interface Told {
   readonly run: Partial<Sums & Pick<Attempt, 'end'> & Pick<work.RunSpec, 'limits'>>;
-  /** By `nameOf`. */
+  /** Keyed by `nameOf`. */
   readonly attempts: Map<string, Partial<Attempt>>;
-  /** How many tasks it began with. */
+  /** How many tasks the run started with. */
   readonly tasks: number;
-  /** Hash of what it was asked for, with those tasks. */
+  /** The hash of the run's request, including those tasks. */
   readonly asked: string | undefined;
-  /** Names of those that it found, and the hash of what they ask for. */
+  /** The groups of tasks that were added later: their ids, and the hash of their specs. */
   readonly found: readonly { readonly tasks: readonly string[]; readonly asked?: string }[];
-  /** Hash of all records when its last sitting ended; null while another one may have changed them. */
+  /** The hash of all records at the end of the last session, or null if a later session may have changed them. */
   readonly records: string | null;
-  /** Of a fork only. */
+  /** Null unless the run is a fork. */
   readonly inherited: Partial<Inherited> | null;
 }
 
-/** What the first entry of a fork says of the run that it comes from. */
+/** What the first ledger entry of a fork records about its parent run. */
 export interface Inherited {
   readonly sums: Sums;
   readonly tasks: number;
-  /** Hash over every attempt that somebody had decided about. */
+  /** The hash of all attempts that had a verdict. */
   readonly decided: string;
   readonly limits: work.Limits;
   readonly asked: string;
-  /** Hash of all records that it begins with. */
+  /** The hash of all records that the fork starts with. */
   readonly records: string;
 }
 
@@ -75,7 +75,10 @@ const WORDS: Readonly<Record<keyof Sums | keyof Attempt | 'limits', string>> = {
   limits: 'limits',
 };
 
-/** The ledger of a run, and what its records say beside it. Also while a host is at work: both are read as of one commit. */
+/**
+ * Verifies a run's ledger, and its records and blobs against it. It is safe on a live run, because ledger and records are read as
+ * of one commit.
+ */
 export function verifyRun(path: string, options: VerifyOptions = {}): LedgerReport {
   const report = verifyLedger(path, options);
   if (!report.sound) return report;
@@ -98,7 +101,10 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
   return { ...report, sound: findings.length === 0, findings };
 }
 
-/** Whatever names blobs: the records, and the outcomes of activities, which alone have the output of agents and later checks. */
+/**
+ * Yields everything that refers to blobs: the records, and the activity outcomes, which alone refer to the output of agents and
+ * later checks.
+ */
 function* referrers(view: RunView | null, lives: readonly JournaledLife[]): Generator<Referrer> {
   for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
   yield ['the baseline', view?.run];
@@ -107,7 +113,7 @@ function* referrers(view: RunView | null, lives: readonly JournaledLife[]): Gene
       for (const { input } of inputs) if (input.kind === 'activity') yield [input.key, input.outcome];
 }
 
-/** Where to look when the records are wrong: those that the journal has otherwise. */
+/** Locates tampering by listing the records that differ from their last write in the journal. */
 function* changedSince(records: readonly StoredWrite[], lives: readonly JournaledLife[]): Generator<string> {
   const written = new Map<string, string | null>();
   for (const { commits } of lives)
@@ -129,17 +135,17 @@ export function inheritedOf({ run, tasks, probes }: RunView): Inherited {
   };
 }
 
-/** What records say and the ledger does not, in words. */
+/** Returns a message for each way in which the records differ from the ledger. */
 export function unfounded(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
   try {
     return compared(view, entries);
   } catch (error) {
     if (!(error instanceof InvariantError)) throw error;
-    return [`the records contain an invalid value: ${error.message}`]; // a fraction, for one
+    return [`the records contain an invalid value: ${error.message}`]; // such as a fractional number
   }
 }
 
-/** Whether the last of these entries has the hash of all records, so that no journal is needed to know them. */
+/** Whether these entries end with a hash of all records, so that the records can be verified without the journal. */
 export function haveRecords(entries: readonly LedgerEntry[]): boolean {
   return toldBy(entries).records !== null;
 }
@@ -191,10 +197,10 @@ function* differing(name: string, shown: Compared, told: Compared): Generator<st
   }
 }
 
-// ---- what is shown --------------------------------------------------------------------------------------------------
+// ---- what the records state -----------------------------------------------------------------------------------------
 
 function sumsOf({ landed, spent, unknownCosts, used = {} }: work.RunRecord): Sums {
-  // The ledger does not say how many of the tokens were cached.
+  // Leave out cached tokens, which the ledger does not record.
   const counted = Object.entries(used).map(
     ([agent, { cost, tokens, ...rest }]) => [agent, { cost, tokens, ...estimateIn([rest]) }] as const,
   );
@@ -227,13 +233,14 @@ function hashOf(attempts: readonly (readonly [string, Attempt])[]): string {
   return sha256Hex(canonicalJson(attempts));
 }
 
-// ---- what the ledger says -------------------------------------------------------------------------------------------
+// ---- what the ledger states -----------------------------------------------------------------------------------------
 
+/** The kinds of ledger entry that the comparison depends on. */
 const COUNTED: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decision', 'checkpoint']);
 
 interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly task?: string;
-  /** Instead of `task` when a reviewer was paid: its cost belongs to no attempt. */
+  /** Set instead of `task` for the cost of a reviewer, which belongs to no attempt. */
   readonly reviewed?: string;
   readonly fence: number;
   readonly agent: string;
@@ -275,7 +282,7 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
     } else if (kind === 'decision') {
       const { task, fence, agent } = said as { task: string; fence: number; agent: string };
       if (said['refused'] !== undefined) tell(task, fence, { agent, end: 'refused' });
-      // An ended run that was opened only to record a landing or an outward action has the records that it had.
+      // Opening an ended run only to record a delivery or an external action leaves its records unchanged.
       if ((said['delivered'] ?? said['sent']) !== undefined && end !== '') records ??= beforeOpening;
     } else if (said['forked'] !== undefined) {
       inherited = said;
@@ -291,7 +298,9 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
   return { run, attempts, tasks, asked, found, records, inherited };
 }
 
-/** Older entries name no task; then nobody counted either who used how much. */
+/**
+ * Adds a cost entry to the totals. Entries from earlier versions name no task, and those versions did not track usage by agent.
+ */
 function withCost(sums: Sums, { task, reviewed, agent, cost, declared, tokens, ...entry }: Cost): Sums {
   const paid = cost ?? declared;
   const before = sums.used[agent] ?? { cost: 0, tokens: 0 };

@@ -1,6 +1,6 @@
 /**
- * The logs of a run after it, and whether its journal covers what is asked of it. Read from files, never from a host; nothing here
- * changes the run it looks at.
+ * Reads the ledger and journal of a run, and checks that the journal is complete and matches the ledger. It reads the store's
+ * files directly and changes nothing. A "life" or "incarnation" is one opening of the store, which users see as a session.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
 import * as work from '../../../core/contracts/work.ts';
@@ -20,7 +20,7 @@ export function logsIn(path: string): Logs {
   return { entries: readEntries(path), lives: readJournal(path) };
 }
 
-/** Nothing where it was erased, or is no object. */
+/** Parses an entry's body. Returns an empty object if it was erased or is not a JSON object. */
 export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>> {
   if (body === null) return {};
   try {
@@ -31,7 +31,7 @@ export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>>
   }
 }
 
-/** Whether a version of Skein that decides differently recorded this sitting. The ledger says so, and it is signed. */
+/** Whether this session was recorded by a version of Skein with other decision rules, according to the signed ledger. */
 export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: number): boolean {
   return !entries.some((entry) => {
     const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
@@ -39,10 +39,10 @@ export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: num
   });
 }
 
-/** What is missing of every sitting, or of one, and what the ledger knows otherwise. */
+/** Lists what is missing from the journal or contradicts the ledger, for all sessions or just the session `only`. */
 export function gapsOf(logs: Logs, only: number | null = null): readonly string[] {
   const lives = logs.lives.filter(({ incarnation }) => only === null || incarnation === only);
-  /** By sitting: the last commit that an entry speaks of. */
+  /** For each session, the last commit that a ledger entry refers to. */
   const reached = new Map<number, number>();
   for (const { header } of logs.entries) {
     const { incarnation, commit } = decodeLedgerHeader(header) ?? {};
@@ -63,14 +63,14 @@ export function gapsOf(logs: Logs, only: number | null = null): readonly string[
 
 interface ChangedOutcome {
   readonly entry: number;
-  /** See `stepOf`. */
+  /** Identifies the outcome, in the format of `stepOf`. */
   readonly step: string;
   readonly detail: string;
 }
 
-/** Activities of which the journal tells another outcome than the one whose hash is in the ledger. */
+/** Returns the activities whose journaled outcome does not match its hash in the ledger. */
 export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
-  const told = new Map<string, Set<string>>(); // by commit
+  const told = new Map<string, Set<string>>(); // outcome hashes by session and commit
   for (const { incarnation, commits } of lives)
     for (const { sequence, inputs } of commits) {
       const outcomes = inputs.flatMap(({ input }) =>
@@ -92,16 +92,19 @@ export function hashOfOutcome(outcome: unknown): string {
     return sha256Hex(canonicalJson(outcome));
   } catch (error) {
     if (!(error instanceof InvariantError)) throw error;
-    return 'none'; // nothing that a host writes
+    return 'none'; // a host never writes such a value
   }
 }
 
-/** Names what one activity came to, for its input in the journal and its entry in the ledger. */
+/** Returns the id that links an activity's outcome in the journal to its entry in the ledger. */
 export function stepOf(incarnation: number, commit: number, key: string): string {
   return `${incarnation}/${commit}/${key}`;
 }
 
-/** `shownBy`: the verb that shows the same. */
+/**
+ * Returns the refusal for a run whose data does not match its ledger. `verb` is the refused action, such as "forked", and
+ * `shownBy` the command that shows the details.
+ */
 export function unsound(run: string, verb: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
   const what = `run ${run} cannot be ${verb}: its stored data does not match its ledger`;
   return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);

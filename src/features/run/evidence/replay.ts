@@ -1,4 +1,4 @@
-/** The logs of a run after it: the same inputs through the rooms of this build. */
+/** Replays a run: feeds its journaled inputs to the actor of this build, and compares the results with the ledger. */
 import { replay, type Replayed } from '../../../core/host/index.ts';
 import type { JournaledLife, LedgerEntry } from '../../../core/ports/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
@@ -8,7 +8,7 @@ import type { Outcome } from '../../../platform/types.ts';
 import type { ReplayReport } from '../types.ts';
 import { hostOf } from '../work-host.ts';
 
-/** One sitting of a run again. */
+/** Replays one session (`life`) of a run. */
 export function replayed(repository: string, run: string, life: JournaledLife, entries: readonly LedgerEntry[]): Replayed {
   const { realm, host } = hostOf(repository, run);
   return replay({ rooms: [() => new WorkRoom()], seed: `${realm}/${host}`, host, life, entries });
@@ -26,7 +26,7 @@ export async function replayRun(places: Places, repository: string, run: string)
     if (again.kind === 'diverged') {
       const { divergence } = again;
       if (!isOfEarlierVersion(read.entries, life.incarnation)) return { ok: true, value: { ...sum, same: false, divergence } };
-      earlier ??= divergence; // later sittings can still be compared
+      earlier ??= divergence; // later sessions can still be compared
       continue;
     }
     sum.commits += again.commits;

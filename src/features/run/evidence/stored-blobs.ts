@@ -1,12 +1,18 @@
-/** Whether the diffs, outputs and verdicts that a run refers to are all there and unchanged. A blob is named by its SHA-256. */
+/**
+ * Verifies that the diffs, outputs and check results that a run refers to all exist and are unchanged. Each is a blob that is
+ * named by its SHA-256.
+ */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { blobPath } from '../../../runtime/embedded/blobs.ts';
 
-/** A value that may hold references to blobs at any depth, and what to call it. */
+/** A label for messages, and a value that may contain blob references at any depth. */
 export type Referrer = readonly [name: string, value: unknown];
 
-/** One sentence for each blob that is missing or changed. Verdict blobs name the outputs of their checks, which are followed. */
+/**
+ * Returns one message for each blob that is missing or changed. Verdict blobs refer to the outputs of their checks, which are
+ * verified too.
+ */
 export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): readonly string[] {
   const seen = new Set<string>();
   const damaged: string[] = [];
@@ -31,7 +37,7 @@ export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): 
   return damaged;
 }
 
-/** The content, or what is wrong. */
+/** Returns the file's content, or a string that describes the error. */
 function read(path: string): Buffer | string {
   try {
     return readFileSync(path);

@@ -1,6 +1,6 @@
 /**
- * Decides on which machine an attempt's agent runs. An attempt is bound to a machine only when its agent starts: until then it takes the
- * first slot that becomes free anywhere, and an idle machine steals it from one that is slow to prepare its clone.
+ * Decides on which machine an attempt's agent runs. An attempt is bound to a machine only when its agent starts. Until then it
+ * takes the first free slot anywhere, and an idle machine steals it from one that is slow to prepare its clone.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortsWork } from '../../../core/protocol/halt-levels.ts';
@@ -17,16 +17,19 @@ import { keepTranscript } from '../transcripts.ts';
 import type { Machine, Machines } from './remote-workers.ts';
 
 const SLOT_POLL_MS = 100;
-/** A worker may take this long to prepare a clone, plus a multiple of what that took here, before an idle machine steals the attempt. */
+/**
+ * A worker has this long to prepare a clone, plus `PREPARE_FACTOR` times the local duration, before an idle machine may steal the
+ * attempt.
+ */
 const PREPARE_MS = 15_000;
 const PREPARE_FACTOR = 2;
 
 export interface Elsewhere {
   readonly halts: HaltRegister;
-  /** Of the run, besides `global`. */
+  /** The run's halt scopes, in addition to `global`. */
   readonly scopes: readonly string[];
   readonly limits: work.Limits;
-  /** The slots of this machine. */
+  /** The agent slots of this machine. */
   readonly staged: Pick<StagedAgents, 'hasSlot'>;
   readonly onUsage: OnUsage;
   readonly askMemory: AskMemory;
@@ -39,7 +42,10 @@ interface Clone {
   readonly ms: number;
 }
 
-/** Agents run where there is a slot, on other machines first, because this one also checks. `here` wraps the activities of this one. */
+/**
+ * Wraps the activities so that agents run wherever a slot is free. Remote machines are preferred, because this one also runs the
+ * checks. `here` wraps the activities for local use.
+ */
 export function elsewhere(
   table: WorkTable,
   machines: Machines | null,
@@ -51,7 +57,7 @@ export function elsewhere(
   const clones = new Map<string, Clone>();
   const scopesOf = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
 
-  /** Null if the attempt was stolen. */
+  /** Runs the agent on a remote machine and applies its change to the local clone. Returns null if the attempt was stolen. */
   const runOn = async (
     machine: Machine,
     payload: work.AgentPayload,
@@ -66,7 +72,7 @@ export function elsewhere(
     const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= slowAt && hasThief();
     const recording: Promise<void>[] = [];
-    // The edits of an interrupted attempt stay on that machine, so its session cannot be continued.
+    // Drop the session id. The edits of an interrupted attempt stay on the remote machine, so its session cannot be resumed.
     const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
     const trying = machine.try({ workspace: request, agent: payload, limits }, io, {
       halted,
@@ -90,7 +96,7 @@ export function elsewhere(
 
   const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
     const clone = clones.get(payload.workspace);
-    // Programs of goals need the files of this machine.
+    // A goal's programs and recorded agents need files on this machine.
     if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
       return local['work.agent'](payload, io);
     const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
@@ -100,16 +106,17 @@ export function elsewhere(
     const hasThief = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
     for (let waits = false; ;) {
       io.signal.throwIfAborted();
-      // After a halt the first agents run here, where their stage is watched.
+      // While a halt is being lifted in stages, agents run only here, where the stages are enforced.
       const isStaged = halts.read().stage(scopesOf(payload)).share < 100;
       const machine = isStaged ? null : machines.free(waits ? new Set() : slow);
-      // A halt frees the slots of the agents that it stops. An attempt that waits must not take one: it would be charged for nothing.
+      // A halt frees the slots of the agents that it stops. A waiting attempt must not take one, because it would be charged and
+      // then stopped.
       if ((machine === null && !isStaged && !hasLocalSlot()) || (waits && isHalted())) {
         if (!waits) await report('waits for its turn: no machine has a free slot');
         waits = true;
         await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
       } else if (waits) {
-        await report(''); // another attempt may take the slot meanwhile, so it is looked for again
+        await report(''); // another attempt may take the slot during this await, so loop and look again
         waits = false;
         slow.clear();
       } else if (machine === null) return local['work.agent'](payload, io);

@@ -1,10 +1,10 @@
 /**
- * Agents of a run on other machines. Each of those has a clone of the repository and runs `skein worker` in it; there an agent gets its
- * private clone, its task and its limits as at home, and what it changed comes back as a commit. It is put into the attempt's own
- * clone here, and from then on nothing is different: here it is taken, judged and landed.
+ * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in its own clone of the repository,
+ * where an agent gets a private clone, its task and its limits just as it would locally. Its change comes back as a git pack and
+ * is applied to the attempt's local clone, from where it is collected, checked and landed as usual.
  *
- *   work.workspace (here) ─▶ work.agent ─ a place elsewhere? ─▶ pack of the base ─▶ clone, agent, change ─▶ pack of the change
- *                                       └ no: here            (that machine)                               └▶ into the clone here
+ *   work.workspace (local) ─▶ work.agent ─ remote slot free? ─▶ send base ─▶ clone, run agent ─▶ return change
+ *                                        └ no: run locally                   (on the worker)     └▶ apply to the local clone
  */
 import type { work } from '../../../core/contracts/index.ts';
 import {
@@ -23,17 +23,18 @@ import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
 
-const CONNECT_MS = 60_000; // `npx` and a login over a slow line
+const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
 const CLOSE_MS = 15_000;
+/** The delay before reconnecting, and how long a faulty machine gets no attempts. */
 const AGAIN_MS = 10_000;
 const WATCH_MS = 100; // how often a remote attempt is checked for halts and for an idle machine that steals it
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
 
 interface Supervision {
-  /** The halt that stops the attempt; '' = none. */
+  /** Returns the halt that stops the attempt, or '' if there is none. */
   readonly halted: () => string;
-  /** Whether another machine takes it over. Asked until its agent starts. */
+  /** Whether another machine should take over the attempt. It is polled until the agent starts. */
   readonly isStolen: () => boolean;
   readonly onUsage: (usage: work.AgentUsage) => void;
   readonly askMemory: (request: ControlRequest) => Promise<ControlAnswer>;
@@ -48,8 +49,9 @@ interface Trying extends Pick<Supervision, 'onUsage' | 'askMemory'> {
 interface Connected {
   readonly line: MachineLine<ToWorker, FromWorker>;
   readonly stream: CommandStream;
+  /** How many agents the worker can run at once. */
   readonly places: number;
-  /** Commits that it has. */
+  /** The commits that the worker is known to have. */
   readonly tips: Set<string>;
   readonly confirms: boolean;
 }
@@ -63,7 +65,7 @@ export class Machine {
   #next = 1;
   #again: NodeJS.Timeout | undefined;
   #isClosed = false;
-  /** Until then nobody is sent there: something is wrong with it. */
+  /** The machine gets no attempts until this time, because it was slow or failed. */
   #restsUntil = 0;
 
   constructor(name: string, version: string, sandbox: work.RunSpec['sandbox']) {
@@ -80,7 +82,7 @@ export class Machine {
     return performance.now() < this.#restsUntil ? 0 : this.places - this.#trying.size;
   }
 
-  /** Rejects with an `ActivityError` that says why it cannot be used. */
+  /** Connects to the worker. Rejects with an `ActivityError` that explains why it cannot be used. */
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
@@ -110,7 +112,7 @@ export class Machine {
       if (this.#sandbox === 'full' && sandbox !== 'full')
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
       this.#connected = { line, stream, places, tips: new Set(tips), confirms };
-      if (this.#isClosed) await this.close(); // meanwhile
+      if (this.#isClosed) await this.close(); // closed while connecting
     } catch (cause) {
       line.close();
       const said = await stream.close();
@@ -121,7 +123,7 @@ export class Machine {
     }
   }
 
-  /** Who was at work there is tried again, here or there; and so is the connection. */
+  /** Handles a lost connection: interrupts its attempts, which the run retries on any machine, and schedules a reconnect. */
   #lost(why: string): void {
     this.#connected = null;
     const left = [...this.#trying.values()];
@@ -135,7 +137,10 @@ export class Machine {
     this.#again = setTimeout(() => void this.connect().catch(() => this.#reconnect()), AGAIN_MS).unref();
   }
 
-  /** An attempt there, up to its change as a pack. Null if it was stolen before its agent started. */
+  /**
+   * Runs an attempt on the worker and returns its result, with the change as a git pack. Returns null if it was stolen before its
+   * agent started.
+   */
   async try(
     { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
     io: ActivityIo,
@@ -153,7 +158,7 @@ export class Machine {
       stage = 'started';
       line.say({ do: 'go', id });
     };
-    // It holds a slot until the worker answers, also once it is stolen: a machine that hangs gets nothing more.
+    // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
     this.#trying.set(id, {
       resolve: (message, body) => ended.resolve([message, body]),
       reject: ended.reject,
@@ -189,7 +194,7 @@ export class Machine {
       if (io.signal.aborted || why !== '') stop();
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
-      for (const commit of missing) tips.delete(commit); // it may be this that could not be kept
+      for (const commit of missing) tips.delete(commit); // storing this commit may be what failed, so send it again next time
       if (message === undefined) return null;
       if (message.interrupted && why === '' && !io.signal.aborted) this.#restsUntil = performance.now() + AGAIN_MS;
       if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);
@@ -207,7 +212,7 @@ export class Machine {
     if (this.#connected === null) return;
     const { stream } = this.#connected;
     this.#connected = null;
-    stream.stream.writable.end(); // it takes away what it made, and ends
+    stream.stream.writable.end(); // the worker then removes its clones and exits
     const late = setTimeout(() => void stream.close(), CLOSE_MS);
     await stream.closed;
     clearTimeout(late);
@@ -221,7 +226,7 @@ export class Machines {
     this.#machines = machines;
   }
 
-  /** All of them or none: a machine that somebody named and that is not there is a mistake to be told. */
+  /** Connects to all machines or to none, because a named machine that is unavailable is an error that the user should see. */
   static async open(
     names: readonly string[],
     { version, sandbox }: { readonly version: string; readonly sandbox: work.RunSpec['sandbox'] },
@@ -235,12 +240,12 @@ export class Machines {
     return refuse('missing', problems[0]!, problems.slice(1), next);
   }
 
-  /** Agents at once. */
+  /** The total number of remote agent slots. */
   get places(): number {
     return this.#machines.reduce((sum, { places }) => sum + places, 0);
   }
 
-  /** Where the next agent may run; null: nowhere but here. */
+  /** Returns the machine with the most free slots, apart from `except`, or null if none has a free slot. */
   free(except: ReadonlySet<Machine>): Machine | null {
     const [most] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
     return most !== undefined && most.free > 0 ? most : null;

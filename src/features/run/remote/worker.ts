@@ -1,6 +1,7 @@
 /**
- * This machine works for a run elsewhere: agents get their task in a private clone of the repository that lies here, as at home, and
- * what they changed goes back as a commit. Nothing lands here and nothing is judged here. When the other end is gone, so is all of it.
+ * Implements `skein worker`, which runs agents for a run on another machine. Each agent works in a private clone of this
+ * machine's repository, and its change is sent back as a git pack. No checks run here and nothing lands here. When the connection
+ * closes, the worker removes everything that it created.
  */
 import { createHash } from 'node:crypto';
 import { availableParallelism, freemem } from 'node:os';
@@ -25,9 +26,9 @@ import { takeTranscript } from '../transcripts.ts';
 import { forgetKilled, forgetRun, openUnrecordedRun } from '../unrecorded-run.ts';
 import type { OnUsage } from '../activity-options.ts';
 
-/** What the machine of the run says. */
+/** Messages from the run's machine to the worker. */
 export type ToWorker =
-  /** With a pack: what clones will stand on. */
+  /** Comes with a git pack of a base commit, which the worker stores for later clones. */
   | { readonly do: 'keep' }
   | {
       readonly do: 'try';
@@ -42,16 +43,16 @@ export type ToWorker =
   | { readonly do: 'answer'; readonly call: number; readonly answer: ControlAnswer }
   | { readonly do: 'stop'; readonly id: number };
 
-/** What it hears. */
+/** Messages from the worker to the run's machine. */
 export type FromWorker =
   | {
       readonly do: 'hello';
       readonly version: string;
-      /** Agents at once. */
+      /** How many agents the worker can run at once. */
       readonly places: number;
       readonly sandbox: work.RunSpec['sandbox'];
       readonly tips: readonly string[];
-      /** It understands `confirm`. */
+      /** True if the worker supports `confirm`. */
       readonly confirms?: boolean;
     }
   /** The clone is prepared. Until `go`, the attempt can move to another machine at no cost. */
@@ -60,7 +61,10 @@ export type FromWorker =
   | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
   /** A request to the run's memory, which gets an `answer`. */
   | { readonly do: 'memory'; readonly id: number; readonly call: number; readonly request: ControlRequest }
-  /** With what the agent printed (`printed` bytes), its transcript (`transcript` bytes) and the pack of its change. */
+  /**
+   * The attempt has ended. The body has the agent's output (`printed` bytes), its transcript (`transcript` bytes) and the pack of
+   * its change.
+   */
   | {
       readonly do: 'done';
       readonly id: number;
@@ -75,16 +79,16 @@ export type FromWorker =
       readonly id: number;
       readonly detail: string;
       readonly retryable: boolean;
-      /** Nobody's fault: a halt, or a program of ours that was killed. */
+      /** True if the cause was outside the agent, such as a halt or a killed helper process. */
       readonly interrupted: boolean;
     };
 
-const PREFIX = 'for-'; // no run of this place is called so
+const PREFIX = 'for-'; // keeps these runs apart from the local, numbered ones
 
-/** What only this machine saw; everything else is found again in the change. */
+/** Violations that only the worker can detect. The run's machine finds all others again in the change. */
 const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
-/** Works for whoever is at the other end until that is gone. */
+/** Serves the run at the other end of `ends` until the connection closes. */
 export async function workFor(
   top: string,
   ends: TwoWay,
@@ -95,7 +99,7 @@ export async function workFor(
   const sandbox = (await detectSandbox()).mode;
   const tips = await tipsOf({ exec: direct }, top);
   const at = new Map<number, AbortController>();
-  /** Lets an attempt that waits for `go` continue. */
+  /** Callbacks that release the attempts which are waiting for `go`, by id. */
   const confirmations = new Map<number, () => void>();
   const answers = new Map<number, (answer: ControlAnswer) => void>();
   let calls = 0;
@@ -110,7 +114,7 @@ export async function workFor(
       if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
       if (message.do === 'keep') {
         kept = kept
-          .catch(() => {}) // who needed that one said so, and it is sent again
+          .catch(() => {}) // the attempt that needed that pack has failed, so it will be sent again
           .then(() => takePack({ exec: direct }, top, pack));
         return void kept.catch(() => {});
       }
@@ -151,7 +155,7 @@ export async function workFor(
 
   const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
     const { id, workspace, agent, limits } = message;
-    // Runs of several machines may have one number.
+    // Runs from different repositories may have the same number, so include a hash of the path.
     const from = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
     const run = `${PREFIX}${from}-${workspace.run}`;
     const here = { run, repository: top };

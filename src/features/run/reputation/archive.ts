@@ -1,6 +1,7 @@
 /**
- * What is learned from runs. It is derived from their records on every read, so a crash or a concurrent run cannot count anything twice.
- * Before a run is dropped, its extract is written to a file of its own.
+ * Storage for what is learned from runs, such as reputations and skills. An "extract" is that data for one run. It is derived
+ * from the run's records on every read, so a crash or a concurrent run cannot count anything twice. Before a run is deleted, its
+ * extract is saved to a file.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -15,7 +16,7 @@ import { viewOf } from '../projection.ts';
 import type { RunView } from '../types.ts';
 
 const FORMAT = 1;
-/** Older evidence has decayed to 0.02 % of its weight. */
+/** How long extracts are kept. After a year, evidence has decayed to 0.02% of its weight. */
 export const KEPT_MS: number = 365 * 86_400_000;
 const EXTRACT_FILE = /^(\d{1,15})-[1-9]\d{0,8}\.json$/;
 
@@ -25,16 +26,25 @@ export interface Found<T> {
   readonly unreadable: readonly string[];
 }
 
-/** The results of the last call with each function, by store and version. A service starts runs while hundreds of others are kept. */
+/**
+ * Caches the last results of each extract function by store and version, because a service may start runs while hundreds of
+ * others are stored.
+ */
 const extracted = new WeakMap<object, ReadonlyMap<string, readonly unknown[]>>();
 
-/** Changes with every commit of the store at `path`. A reader may create an empty write-ahead log, which does not count. */
+/**
+ * Returns a value that changes with every commit to the store at `path`. An empty write-ahead log is ignored, because a reader
+ * may create one.
+ */
 export function storeVersion(path: string): string {
   const stats = ['', '-wal'].map((suffix) => statSync(path + suffix, { bigint: true, throwIfNoEntry: false }));
   return stats.flatMap((one) => (one === undefined || one.size === 0n ? [] : `${one.mtimeNs}.${one.size}`)).join('+');
 }
 
-/** An extract of each run that still has a store, live ones included, oldest first. `extract` may throw on damaged records. */
+/**
+ * Returns an extract of each run that still has a store, including live ones, oldest first. `extract` may throw on damaged
+ * records.
+ */
 export async function fromStores<T>(places: Places, extract: (view: RunView) => T): Promise<Found<T>> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
@@ -58,19 +68,22 @@ export async function fromStores<T>(places: Places, extract: (view: RunView) => 
   return { items, unreadable };
 }
 
-/** Stores the extract of a run whose last evidence is from `at`, and deletes extracts that have expired. */
+/** Saves the extract of a run whose newest evidence dates from `at`, and deletes expired extracts. */
 export async function writeExtract(directory: string, run: string, at: number, extract: object): Promise<void> {
   await writeRecord(join(directory, `${at}-${run}.json`), extract);
   const expired = (await readdir(directory)).filter((name) => isExpired(name, Date.now()));
   await Promise.all(expired.map((name) => rm(join(directory, name), { force: true })));
 }
 
-/** Oldest first. Read them after the stores: a run that is dropped in between is then in one or the other. */
+/**
+ * Reads the saved extracts, oldest first. Call it after `fromStores`, so that a run which is deleted in between is found by one
+ * of the two.
+ */
 export async function readExtracts<T>(directory: string, isValid: (value: unknown) => value is T): Promise<Found<T>> {
   return readRecords(directory, (name) => EXTRACT_FILE.test(name) && !isExpired(name, Date.now()), isValid);
 }
 
-/** Atomic and durable, because the source of the record may be deleted next. */
+/** Writes a record atomically and durably, because its source may be deleted next. */
 export async function writeRecord(path: string, record: object): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await writeAtomic(path, JSON.stringify({ format: FORMAT, ...record }), { flush: true, mode: 0o600 });

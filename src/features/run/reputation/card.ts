@@ -1,4 +1,7 @@
-/** An agent's card and the hash of its definition, from the user's choice of that agent. */
+/**
+ * Derives two things from an agent's configuration: its card (declared capabilities and description), and the hash of its
+ * definition, to which its reputation is tied.
+ */
 import { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -12,12 +15,15 @@ export function isCapability(label: unknown): boolean {
   return typeof label === 'string' && CAPABILITY.test(label);
 }
 
-/** A hash, because a command line can hold a secret and a reputation outlives its runs. Price, limits and card are not part of it. */
+/**
+ * Hashes an agent's command or model, without its price, limits and card. Only a hash is stored, because a command line can
+ * contain a secret and a reputation outlives its runs.
+ */
 export function definitionOf({ spec, args }: Pick<AgentChoice, 'spec' | 'args'>): string {
   return sha256Hex(JSON.stringify([spec.replace(/^sh:/, '').trim(), ...args])).slice(0, 16);
 }
 
-/** The `card` field of the agent's specification; empty if the agent declares nothing. */
+/** Validates and returns the `card` field of the agent's spec, which is absent if the agent declares nothing. */
 export function cardOf({ name, capabilities = [], description = '' }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
   const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
   const labels = [...new Set(capabilities.map((label) => label.toLowerCase()))];

@@ -1,6 +1,7 @@
 /**
- * Who closed what: the coverage game over the items (diagnostics, findings, tests) that a run closed on its branch. An item is
- * shared evenly by the agents whose sound candidates for a landed task close it. Pure; the game itself is in structures.
+ * Divides the credit for a run's landed work among its agents, by Shapley value. An item is something that a change closes
+ * (fixes): a diagnostic, a finding or a test. Each item is shared evenly by the agents whose valid changes for a landed task
+ * close it. The game theory is in `core/structures`.
  */
 import type { RunView } from '../types.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -8,20 +9,20 @@ import { seededRandom } from '../../../core/kernel/index.ts';
 import { coverageShares, shapleyValues, type Worth } from '../../../core/structures/credit.ts';
 
 export interface Credit {
-  /** Distinct items closed by what landed. The shares sum to it. */
+  /** The number of distinct items that the landed changes closed. The shares sum to it. */
   readonly items: number;
-  /** Items that a candidate closed beyond those it listed: in nobody's share. */
+  /** The number of closed items that were only counted and not listed, and are therefore in no agent's share. */
   readonly unlisted: number;
-  /** Most first; agents that tried and closed nothing are there with 0. */
+  /** Largest first. An agent that tried but closed nothing has a share of 0. */
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
 }
 
-/** Vetted and not refused: it did the work, whether or not a rival's change was the one that landed. */
+/** The outcomes of valid changes: vetted and not rejected, even if a competing agent's change landed instead. */
 const SOUND: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
-/** The part of a task's worth that a coalition earns only as far as it has also done the task's prerequisites. */
+/** The part of a task's value that a coalition of agents earns only to the extent that it also did the task's prerequisites. */
 const DEPENDENT_PART = 0.25;
 
-/** The Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
+/** Returns the Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
 export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
   const items = [task, ...prerequisites].map(closersOf);
   const agents = [...new Set(items.flat(2))];
@@ -36,7 +37,7 @@ export function taskShares(task: work.TaskRecord, prerequisites: readonly work.T
   });
   const worth: Worth = (isMember) =>
     own!(isMember) * (1 - DEPENDENT_PART + needed.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
-  // Seeded by the task, so that every read gives the same score.
+  // Seed the sampling with the task id, so that every read gives the same score.
   const values = shapleyValues(agents.length, worth, seededRandom(task.spec.id));
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
 }
@@ -76,7 +77,10 @@ export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
   };
 }
 
-/** For each item of a landed task, the agents that closed it. Without a judge the task is one item, which the landed change closes. */
+/**
+ * Returns, for each item of a landed task, the agents that closed it. A task that lists no items counts as one, closed by the
+ * landed change.
+ */
 function closersOf({ attempts }: work.TaskRecord): string[][] {
   const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
   const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));

@@ -1,4 +1,4 @@
-/** Reduces the records of a run to what they show about its agents. Pure. */
+/** Reduces the records of a run to the history of its agents' attempts, from which reputations are computed. It does no I/O. */
 import type { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
@@ -7,7 +7,7 @@ import type { RunView } from '../types.ts';
 import { definitionOf, isCapability } from './card.ts';
 import { taskShares } from './credit.ts';
 
-/** This is stored when a run is dropped. */
+/** The history of one run. It is saved to a file when the run is deleted. */
 export interface RunHistory {
   readonly run: string;
   readonly startedAt: number;
@@ -18,15 +18,15 @@ export interface RunHistory {
 
 export type RecordedAgent = Pick<work.AgentSpec, 'name' | 'definition' | 'card' | 'attemptPrice'>;
 
-/** An attempt that ended with a verdict, or whose sound change lost to a rival's. */
+/** An attempt that succeeded or failed, or whose valid change lost to that of a competing agent. */
 export interface AttemptHistory {
-  /** The same in a run and in its forks. */
+  /** Identifies the attempt, and is the same in a run and its forks. */
   readonly id: string;
   readonly task: string;
   readonly agent: string;
   readonly at: number;
   readonly verdict: 'success' | 'failure' | null;
-  /** The agent's first such attempt at this task. */
+  /** Whether it is the agent's first such attempt at this task. */
   readonly isFirst: boolean;
   /** Other agents that had failed at this task before this attempt. */
   readonly after: readonly string[];
@@ -48,7 +48,10 @@ export interface Landing {
   readonly builtOn: readonly string[];
   /** Ids of the landed attempts that it had to repair. Earlier releases did not record them. */
   readonly repaired?: readonly string[];
-  /** It rewrote `paths`, which are as in the commit `base`. If earlier runs wrote them all, it repaired those changes and `ids`. */
+  /**
+   * A possible repair of changes from earlier runs. It rewrote `paths`, starting from the commit `base`. If earlier runs wrote
+   * all of these files, it repaired those changes and the attempts in `ids`.
+   */
   readonly suspected?: { readonly base: string; readonly paths: readonly string[]; readonly ids: readonly string[] };
 }
 
@@ -92,7 +95,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
   return { run: number, startedAt: run.startedAt, baseBranch, agents: agents.map(recordedAgent), attempts };
 }
 
-/** Checks the fields whose damage would stop the scoring or make a score invalid. */
+/** Validates the fields that would break the scoring or corrupt a score if they were damaged. */
 export function isRunHistory(value: unknown): value is RunHistory {
   const isAmount = (amount: unknown): boolean => typeof amount === 'number' && amount >= 0 && amount <= Number.MAX_SAFE_INTEGER;
   const areTexts = (texts: readonly unknown[]): boolean => texts.every((text) => typeof text === 'string');
@@ -109,7 +112,7 @@ export function isRunHistory(value: unknown): value is RunHistory {
     (landing === undefined || isLanding(landing));
   try {
     const { run, startedAt, baseBranch, agents, attempts } = value as RunHistory;
-    // It becomes an argument of git.
+    // The branch name is passed to git as an argument.
     if (baseBranch !== null && (typeof baseBranch !== 'string' || /\p{Cc}/u.test(baseBranch))) return false;
     return areTexts([run, ...agents.map(({ name }) => name)]) && isAmount(startedAt) && attempts.every(isAttempt);
   } catch {
@@ -117,13 +120,15 @@ export function isRunHistory(value: unknown): value is RunHistory {
   }
 }
 
-/** A fork copies these fields, and a later run that reuses the number has other times. */
+/**
+ * Derives an attempt's id. It is stable in a fork, which copies these fields, and differs in a later run that reuses the number.
+ */
 export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: work.AttemptRecord): string {
   return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
 }
 
 function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
-  // Earlier versions recorded no definition. Unrelated shell commands share a default name, so theirs is derived from the command.
+  // Earlier versions recorded no definition. Derive it for a shell agent, because unrelated commands can share a default name.
   const definition = recorded.definition ?? (kind === 'shell' ? definitionOf({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
 }
@@ -151,8 +156,9 @@ function landingOf(
 }
 
 /**
- * The earlier changes that broke this task: it failed only its own new checks, and then landed with the same edits plus rewritten lines
- * in files of those changes. A task that breaks an existing test and then adapts it blames nobody.
+ * Finds the earlier changes that this task had to repair. That is the case if it failed only its own new checks, and then landed
+ * with the same edits plus rewritten lines in the files of those changes. A task that breaks an existing test and then adapts it
+ * blames no other change.
  */
 function repairedBy(
   { attempts }: work.TaskRecord,
@@ -174,7 +180,7 @@ function repairedBy(
     .filter((each) => endOf(each) <= (rejected.endedAt ?? 0))
     .toSorted((a, b) => endOf(b) - endOf(a));
   const further = landed.files.filter(({ path }) => !touches(rejected, path));
-  // Any other edit could be what made the checks pass.
+  // If a further file only gained lines, that addition could be what made the checks pass.
   if (further.some(({ removed }) => removed === 0)) return {};
   const causers = further.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
   const ids = [...new Set(causers.filter((id) => id !== undefined))];

@@ -1,33 +1,36 @@
-/** Merges the histories of runs into one list that has each attempt once, and decides which attempts belong to the same agent. Pure. */
+/**
+ * Merges the histories of runs into one list that has each attempt once, and decides which attempts belong to the same agent. It
+ * does no I/O.
+ */
 import { KEPT_MS } from './archive.ts';
 import type { AttemptHistory, RecordedAgent, RunHistory } from './history.ts';
 import type { LandedChange } from './reverts.ts';
 
-/** Every agent in it is named by its identity. */
+/** An attempt whose agent fields are identities (see `identityOf`). `name` is the agent's plain name. */
 export interface MergedAttempt extends AttemptHistory {
   readonly run: string;
   readonly name: string;
 }
 
 export interface MergeOptions {
-  /** Agents as they are defined now. */
+  /** The agents as they are currently defined. */
   readonly present: readonly RecordedAgent[];
-  /** By name: attempts that ended until this time do not count. */
+  /** The time of each agent's last reset, by name. Attempts that ended by then do not count. */
   readonly resets: ReadonlyMap<string, number>;
   readonly now: number;
 }
 
-/** A name with another command or model is another agent. */
+/** Returns an agent's identity. The same name with another command or model is a different agent. */
 export function identityOf({ name, definition = '' }: Pick<RecordedAgent, 'name' | 'definition'>): string {
   return `${definition} ${name}`;
 }
 
-/** `runs` are oldest first, and a run comes before its forks. */
+/** Merges the histories. `runs` must be oldest first, with each run before its forks. */
 export function mergeHistories(
   runs: readonly RunHistory[],
   { present, resets, now }: MergeOptions,
 ): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly LandedChange[] } {
-  // Earlier versions recorded no definition. Their attempts go to the first one that is known for the name.
+  // Earlier versions recorded no definition, so their attempts are assigned to the first definition known for the name.
   const firstDefined = new Map<string, RecordedAgent>();
   for (const agent of [...runs.flatMap(({ agents }) => agents), ...present])
     if (agent.definition !== undefined && !firstDefined.has(agent.name)) firstDefined.set(agent.name, agent);

@@ -1,10 +1,16 @@
-/** Finds the changes of earlier runs that a task had to repair, by asking git which commit last touched the rewritten files. */
+/**
+ * Finds the changes of earlier runs that a task had to repair, which lowers their authors' reputation. It asks git which commit
+ * last touched the files that the task rewrote.
+ */
 /* oxlint-disable no-await-in-loop -- one git process at a time */
 import { git, type GitIo, type GitResult } from '../adapters/repository/git.ts';
 import type { AttemptHistory } from './history.ts';
 import { ChangeHistory, type LandedChange } from './reverts.ts';
 
-/** The attempts, with each confirmed suspicion as a repair. Throws `ActivityError` if git cannot run. */
+/**
+ * Returns the attempts, with each `suspected` repair that git confirms recorded as `repaired`. Throws `ActivityError` if git
+ * cannot run.
+ */
 export async function withRepairs<A extends AttemptHistory>(
   io: GitIo,
   top: string,
@@ -26,7 +32,7 @@ export async function withRepairs<A extends AttemptHistory>(
     ]);
     const [, commit, authored = '', message = ''] = /^(\w+) (\d+) (.*)$/s.exec(out) ?? [];
     const [only, another] = commit === undefined ? [] : await history.add({ commit, authored, message });
-    // A squash of several changes does not show which of them wrote the file.
+    // A squash of several changes does not show which of them wrote the file, so require exactly one.
     return only?.[1] === true && another === undefined ? only[0] : null;
   };
   const resolved = [...attempts];
