@@ -1,4 +1,7 @@
-/** The reputations of one repository: read for `skein agents` and for a run's standings, kept when a run is dropped, and reset. */
+/**
+ * The reputations of a repository's agents: reading them for `skein agents` and for runs, saving a run's history before it is
+ * deleted, and resetting them. A "standing" is the summary of a reputation that a run stores with each agent.
+ */
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -39,7 +42,9 @@ interface Evidence {
   readonly unreadable: readonly string[];
 }
 
-/** Every agent that has a history or is among `configured`. A configured agent is shown with its present card and definition. */
+/**
+ * Lists every agent that has a history or is in `configured`. A configured agent is shown with its current card and definition.
+ */
 export async function listAgents(site: ReputationSite, configured: readonly AgentChoice[]): Promise<Outcome<AgentList>> {
   const present: RecordedAgent[] = [];
   for (const choice of configured) {
@@ -73,12 +78,15 @@ export async function listAgents(site: ReputationSite, configured: readonly Agen
   return { ok: true, value: { agents, unreadable } };
 }
 
-/** The agents of a new run, each with its standing. */
+/** Returns the agents of a new run, each with its standing. */
 export async function withReputations(site: ReputationSite, agents: readonly work.AgentSpec[]): Promise<work.AgentSpec[]> {
   return withStandings(agents, await standingsOf(site, agents));
 }
 
-/** For a session that is about to start. `own` is the run that it resumes, whose attempts the core counts itself. */
+/**
+ * Returns the standings for a session that is about to start. `own` is the run being resumed. Its attempts are excluded, because
+ * the run counts them itself.
+ */
 export async function standingsOf(
   site: ReputationSite,
   agents: readonly work.AgentSpec[],
@@ -95,7 +103,7 @@ export async function standingsOf(
   });
 }
 
-/** Call it before the run's records are removed. Rejects if the file cannot be written. */
+/** Saves a run's history. Call it before the run's records are removed. Rejects if the file cannot be written. */
 export async function keepHistory(places: Places, view: RunView): Promise<void> {
   const history = historyOf(view);
   if (history.attempts.length === 0) return;
@@ -103,7 +111,7 @@ export async function keepHistory(places: Places, view: RunView): Promise<void> 
   await writeExtract(historyDirectory(places), history.run, last, history);
 }
 
-/** Attempts that ended before now no longer count for this name. Runs and their records are unchanged. */
+/** Resets an agent's reputation, so that its earlier attempts no longer count. Runs and their records are unchanged. */
 export async function resetAgent(site: ReputationSite, name: string): Promise<Outcome<{ readonly attempts: number }>> {
   const { runs, attempts } = await readEvidence({ ...site, hasGit: false }, []);
   if (!runs.some((run) => run.attempts.some(({ agent }) => agent === name)))

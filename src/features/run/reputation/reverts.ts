@@ -1,6 +1,6 @@
 /**
- * Finds the landed changes that were reverted later, from the commit messages that `git revert` writes. A change is recognised by its
- * commit or by its trailers, which survive a rebase, a cherry-pick and a squash.
+ * Finds the landed changes that were later reverted, from the commit messages that `git revert` writes. A change is recognised by
+ * its commit id or by its `Skein-*` trailers, which survive a rebase, a cherry-pick and a squash.
  */
 import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../adapters/repository/git.ts';
 import { keysIn, type Logged, logOf } from '../adapters/repository/landing.ts';
@@ -17,7 +17,7 @@ export interface Revert {
   readonly at: number;
 }
 
-/** By id: whether a commit applies a change (true) or takes it back (false). */
+/** The effects of a commit by change id: true if it applies the change, and false if it reverts it. */
 type Effects = Map<string, boolean>;
 type RunGit = (args: readonly string[]) => Promise<GitResult>;
 
@@ -27,7 +27,10 @@ const REVERT_SUBJECT = /^Revert "(.+?)(?: \(#\d+\))?"$/;
 const ROUNDING_MS = 1000;
 const CLOCK_SKEW_MS = 86_400_000;
 
-/** The changes that are reverted now on HEAD or on one of `branches`, locally or on a remote. Throws `ActivityError` if git fails. */
+/**
+ * Returns the changes that are currently reverted on HEAD or on one of `branches`, locally or on a remote. Throws `ActivityError`
+ * if git fails.
+ */
 export async function findReverts(
   io: GitIo,
   top: string,
@@ -70,7 +73,7 @@ export class ChangeHistory {
     for (const { id, commit } of changes) this.#byCommit.set(commit, new Map([[id, true]]));
   }
 
-  /** Takes the commits oldest first, and returns the effects of each. */
+  /** Adds a commit and returns its effects. Commits must be added oldest first. */
   async add(commit: Logged): Promise<Effects> {
     const effects: Effects = new Map(this.#byCommit.get(commit.commit));
     for (const key of keysIn(commit.message)) {
@@ -84,7 +87,9 @@ export class ChangeHistory {
     return effects;
   }
 
-  /** Run numbers and task ids repeat, so the author date or the subject has to match as well. */
+  /**
+   * Finds the change with these trailers. Run numbers and task ids can repeat, so the author date or the subject must match too.
+   */
   #original(key: string, { authored, message }: Logged): LandedChange | undefined {
     const at = Number(authored) * 1000;
     const earlier = (this.#byKey.get(key) ?? []).filter(({ since }) => since < at + ROUNDING_MS);
@@ -92,7 +97,7 @@ export class ChangeHistory {
     return latest.findLast((change) => at <= change.at || message.includes(change.subject));
   }
 
-  /** The combined effects of the commits that this one reverts. */
+  /** Returns the combined effects of the commits that this one reverts. */
   async #reverted(commit: Logged): Promise<Effects> {
     const named = [...commit.message.matchAll(REVERTS)];
     const ranges = await Promise.all(
@@ -100,17 +105,18 @@ export class ChangeHistory {
     );
     const known = ranges.flat().flatMap((target) => this.#effectsOf(target) ?? []);
     if (known.length > 0) return new Map(known.flatMap((effects) => [...effects]));
-    // A rebase leaves the old id in the message, and a hosting service may name the pull request instead.
+    // Fall back to the subject, because a rebase leaves an outdated id in the message, and a hosting service may name the pull
+    // request instead.
     const [, subject = ''] = REVERT_SUBJECT.exec(subjectOf(commit)) ?? [];
     const effects = this.#bySubject.get(subject);
     if (effects === undefined) return new Map();
-    // If the named commit is in the history, it is somebody else's commit with the same subject.
+    // If the named commit is in the history, it is an unrelated commit with the same subject.
     const target = named[0]?.[1];
     const isOther = target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;
     return isOther ? new Map() : effects;
   }
 
-  /** Oldest first. Empty if the range no longer exists. */
+  /** Returns the commits of a range, oldest first, or none if the range no longer exists. */
   async #commitsIn(range: string): Promise<readonly string[]> {
     const { code, out } = await this.#git(['rev-list', '--date-order', '--reverse', range, '--']);
     return code === 0 ? out.split('\n').filter((commit) => commit !== '') : [];
@@ -123,7 +129,7 @@ export class ChangeHistory {
   }
 }
 
-/** Without the number that a hosting service appends when it squashes. */
+/** Returns a commit's subject, without the pull request number that a hosting service appends to a squash. */
 function subjectOf({ message }: Logged): string {
   return message.split('\n', 1)[0]!.replace(/ \(#\d+\)$/, '');
 }

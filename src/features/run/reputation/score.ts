@@ -1,7 +1,7 @@
 /**
- * Reputation as a pure function of the history and the time. The score is mostly SHARP credit, which adds the accuracy of an agent's
- * first attempts, its Shapley contribution and its cost efficiency. EigenTrust has a small weight, because peers can collude and checks
- * cannot.
+ * Computes agents' reputations as a pure function of their history and the current time. The score is mostly SHARP credit: a
+ * weighted sum of the accuracy of an agent's first attempts, its Shapley contribution and its cost efficiency. Peer ratings
+ * (EigenTrust) have a small weight, because agents can collude and checks cannot.
  */
 import { work } from '../../../core/contracts/index.ts';
 import { eigenTrust } from '../../memory/trust/eigen-trust.ts';
@@ -11,9 +11,9 @@ import type { AgentReputation } from './types.ts';
 
 export const WEIGHTS: AgentReputation['parts'] = { accuracy: 0.5, contribution: 0.25, efficiency: 0.15, trust: 0.1 };
 export const HALF_LIFE_DAYS = 30;
-/** A task that another agent has failed at is probably hard. */
+/** The weight of failing a task that another agent has already failed, and that is therefore probably hard. */
 const HARD_FAILURE = 0.25;
-/** A high restart probability limits how much trust a group can pass around among its members. */
+/** EigenTrust's restart probability. A high value limits how much trust a group can circulate among its members. */
 const RESTART = 0.5;
 const DAY_MS = 86_400_000;
 
@@ -22,19 +22,25 @@ interface Tally {
   failures: number;
 }
 
-/** Decayed sums, except for the whole counts at the end. */
+/** An agent's totals. All decay with age, except for `counts`. */
 interface Sums extends Tally {
   readonly capabilities: Map<string, Tally>;
   tasks: number;
   shares: number;
-  /** Over the attempts whose cost is known. */
+  /** Totals over the attempts whose cost is known. */
   readonly priced: { cost: number; attempts: number; landed: number };
-  /** By rated agent: changes that this one built on, minus tasks that it finished after the other had failed and changes that it repaired. */
+  /**
+   * This agent's implicit rating of each other one: +1 for building on its change, and -1 for repairing its change or finishing a
+   * task that it failed.
+   */
   readonly ratings: Map<string, number>;
   readonly counts: { attempts: number; landed: number; reverted: number; repaired: number; builtOn: number; takenOver: number };
 }
 
-/** `attempts` holds each attempt once. Agents are told apart by the strings in it. */
+/**
+ * Returns the reputation of each agent. `attempts` must contain each attempt once, and agents are distinguished by its `agent`
+ * strings.
+ */
 export function reputations(
   attempts: readonly AttemptHistory[],
   reverts: ReadonlyMap<string, Revert>,
@@ -52,7 +58,10 @@ export function newReputation(): AgentReputation {
   return reputationOf(emptySums(), 0.5, 0);
 }
 
-/** In the integers of the contract. Of more capabilities than it holds, those with the least evidence are left out. */
+/**
+ * Converts a reputation to the integer form that a run stores. If there are too many capabilities, those with the least evidence
+ * are dropped.
+ */
 export function standingOf(reputation: AgentReputation): work.AgentStanding {
   const { capabilities, meanCost, landed, reverted, parts, score } = reputation;
   const tally = ({ successes, failures }: Tally): Tally => ({
@@ -73,7 +82,7 @@ export function standingOf(reputation: AgentReputation): work.AgentStanding {
 function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
   const sums = new Map<string, Sums>();
   const of = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
-  // In whole days, so that a score does not change between two commands.
+  // Decay in whole days, so that a score does not change between two commands.
   const weightAt = (at: number): number => 0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
   const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
   const repaired = new Set(attempts.flatMap(({ id, landing }) => (reverts.has(id) ? [] : (landing?.repaired ?? []))));
@@ -99,7 +108,7 @@ function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string
     }
     if (!stands) continue;
     own.counts.landed += 1;
-    // The share for a faulty prerequisite goes to the agent that landed the task despite it.
+    // The share of a faulty prerequisite goes to the agent that landed the task in spite of it.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) of(atFault.has(other) ? agent : other).shares += share * weight;
     const rate = (other: string, by: number): void => void own.ratings.set(other, (own.ratings.get(other) ?? 0) + by * weight);
@@ -128,8 +137,9 @@ function count(own: Sums, { capabilities }: AttemptHistory, field: keyof Tally, 
 }
 
 /**
- * The checks are the only pre-trusted peer. They rate every agent by its accuracy, and every agent gives them one rating in return.
- * The result compares an agent's trust with what it would have if no agent rated another, so that accuracy is not counted twice.
+ * Computes each agent's trust with EigenTrust. The checks are the only pre-trusted peer: they rate every agent by its accuracy,
+ * and every agent rates them in return. The result is relative to the trust without ratings between agents, so that accuracy is
+ * not counted twice.
  */
 function trustOf(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];
@@ -151,7 +161,7 @@ function trustOf(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   return new Map(agents.map((agent, i) => [agent, rated[i]! / (rated[i]! + unrated[i]!)]));
 }
 
-/** Every part has a prior of 0.5, so that a few attempts move it only a little. */
+/** Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it only a little. */
 function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputation {
   const { successes, failures, tasks, shares, priced, counts } = own;
   const ownCost = (priced.cost + usualCost) / (priced.landed + 1);
@@ -178,7 +188,7 @@ function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputat
   };
 }
 
-/** The mean of the Beta posterior with a uniform prior. */
+/** Returns the mean of the Beta posterior with a uniform prior. */
 function accuracyOf({ successes, failures }: Tally): number {
   return (successes + 1) / (successes + failures + 2);
 }

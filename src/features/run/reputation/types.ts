@@ -1,6 +1,6 @@
 /** Agents and their reputations, as `Fleet.agents` returns them. */
 
-/** What an agent's attempts in this repository have shown. A decayed figure halves every 30 days. */
+/** An agent's record in this repository. A figure marked "decayed" halves every 30 days. */
 export interface AgentReputation {
   /** The weighted sum of `parts`, from 0 to 1. An agent without history has 0.5. */
   readonly score: number;
@@ -49,7 +49,7 @@ export interface AgentProfile {
   readonly capabilities: readonly string[];
   /** Declared price of one attempt in millionths of a USD; null if there is none. */
   readonly attemptPrice: number | null;
-  /** What its attempts have shown. */
+  /** The reputation from its attempts. */
   readonly reputation: AgentReputation;
   /** Its changes that are reverted, newest first: the run, the task and the reverting commit. */
   readonly reverts: readonly { readonly run: string; readonly task: string; readonly commit: string }[];

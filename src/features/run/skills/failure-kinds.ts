@@ -1,19 +1,22 @@
-/** Reduces a rejected attempt to the kinds of failure in it, without the paths, names and numbers that differ between tasks. Pure. */
+/**
+ * Classifies the failures of a rejected attempt by kind, which is the message without the paths, names and numbers that differ
+ * between tasks. A kind that recurs becomes a proposed skill.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { clip } from '../core/record-size.ts';
 
 export interface Failure {
-  /** Equal for failures of the same kind. */
+  /** The normalized message, which is equal for failures of the same kind. */
   readonly kind: string;
   /** The message as it was reported. */
   readonly message: string;
 }
 
-const KINDS_MAX = 5; // of one attempt; further ones usually follow from these
+const KINDS_MAX = 5; // per attempt; further ones usually follow from these
 const MESSAGE_MAX = 300;
-/** Nothing about the repository follows from these, or their message must not be repeated. */
+/** Rules that reveal nothing about the repository, or whose message must not be repeated. */
 const IGNORED: ReadonlySet<work.Violation['rule']> = new Set(['empty-change', 'secret', 'check-could-not-run']);
-/** These say only that a check failed; its output says why. */
+/** Rules that state only that a check failed, so that the cause must be read from its output. */
 const UNSPECIFIC: ReadonlySet<work.Violation['rule']> = new Set(['green-turned-red', 'task-check-failed']);
 const OUTPUT = /^Output of `.*` \([^)]*\):\n(`{3,})\n([^]*?)\n\1$/gm;
 const WRAPPER_LINE =
@@ -37,7 +40,10 @@ export function failuresOf({ outcome, violations, failure }: work.AttemptRecord)
   return [...kinds.values()].slice(0, KINDS_MAX);
 }
 
-/** Codes such as `TS2322` and `E501`, and rule names in parentheses or brackets, are kept. */
+/**
+ * Replaces names, paths and numbers with placeholders. Codes such as `TS2322` and `E501`, and rule names in parentheses or
+ * brackets, are kept.
+ */
 export function normalised(message: string): string {
   return message
     .replaceAll(/(?<![\p{L}\p{N}])(?:'[^']*'|"[^"]*"|`[^`]*`|‘[^’]*’|“[^”]*”)/gu, '<name>')
@@ -50,7 +56,7 @@ export function normalised(message: string): string {
     .replaceAll(/(?<![\p{L}\p{N}])\d+(?:\.\d+)*(?:m?s\b)?/gu, '<n>');
 }
 
-/** The first line that reads like an error, or else the last line that the check itself printed. */
+/** Returns the first line that looks like an error, or else the last line that the check itself printed. */
 function causeIn(output: string): string | undefined {
   const lines = output.split('\n').filter((line) => !WRAPPER_LINE.test(line));
   return lines.find((line) => ERROR_LINE.test(line)) ?? lines.at(-1);

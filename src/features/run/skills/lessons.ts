@@ -1,4 +1,7 @@
-/** The failures in the runs of a repository, each with what the successful retry changed. */
+/**
+ * Collects lessons from a repository's runs. A lesson is a failure of a task together with the diff that fixed it, and recurring
+ * ones become proposed skills.
+ */
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -16,16 +19,19 @@ export interface LessonSite {
   readonly places: Places;
 }
 
-/** One kind of failure in one task. Its texts are redacted. */
+/** One kind of failure in one task. Secrets are redacted from its texts. */
 export interface Lesson {
   readonly kind: string;
   readonly message: string;
-  /** Identifies the task; the same in a run and in its forks. */
+  /** Identifies the task, and is the same in a run and its forks. */
   readonly task: string;
   readonly title: string;
   readonly run: string;
   readonly at: number;
-  /** Null if the task has not landed. The commits are read on demand, and the diff is stored when the run is dropped. */
+  /**
+   * The fix, or null if the task has not landed. It refers to commits while the run exists, and is stored as a diff when the run
+   * is deleted.
+   */
   readonly fix: { readonly from: Change; readonly to: Change } | { readonly diff: string } | null;
 }
 
@@ -35,10 +41,10 @@ interface Change {
 }
 
 const MESSAGE_MAX = 400;
-const DIFF_MAX = 1500; // two of them fit in a prompt beside other skills
+const DIFF_MAX = 1500; // two diffs fit in a prompt alongside other skills
 const DIFF_BYTES_MAX = 1024 * 1024;
 const FILES_MAX = 200;
-/** Of one kind of failure. */
+/** The most examples for one kind of failure. */
 export const EXAMPLES_MAX = 2;
 
 export async function readLessons({ places }: LessonSite): Promise<Found<Lesson>> {
@@ -52,7 +58,7 @@ export async function readLessons({ places }: LessonSite): Promise<Found<Lesson>
   return { items: [...lessons.values()], unreadable: [...stored.unreadable, ...kept.unreadable] };
 }
 
-/** Call it before the run's refs are removed. Rejects if the file cannot be written. */
+/** Saves a run's lessons. Call it before the run's refs are removed. Rejects if the file cannot be written. */
 export async function keepLessons(site: LessonSite, view: RunView): Promise<void> {
   const lessons: Lesson[] = [];
   for (const same of Map.groupBy(lessonsOf(view), ({ kind }) => kind).values()) {
@@ -65,7 +71,7 @@ export async function keepLessons(site: LessonSite, view: RunView): Promise<void
   await writeExtract(lessonDirectory(site.places), view.run.spec.run, last, { lessons });
 }
 
-/** The newest lessons whose fix can be shown. */
+/** Returns the newest lessons whose fix can be shown, each with its diff. */
 export async function examplesOf(
   site: LessonSite,
   lessons: readonly Lesson[],
@@ -107,7 +113,10 @@ function changeOf(attempt: work.AttemptRecord | undefined): Change | null {
   return attempt?.change == null ? null : { base: attempt.base, change: attempt.change };
 }
 
-/** Only in the files that either attempt changed, because other tasks may have landed in between. Empty if a commit is gone. */
+/**
+ * Returns the diff between two attempts, or '' if a commit is gone. It covers only the files that either one changed, because
+ * other tasks may have landed in between.
+ */
 async function diffBetween({ io, repository }: LessonSite, from: Change, to: Change): Promise<string> {
   const diff = async (...args: readonly string[]): Promise<string> => {
     const options = { cwd: repository, asUser: true, outputBytesMax: DIFF_BYTES_MAX };

@@ -1,6 +1,7 @@
 /**
- * Proposed skills. Each is a file `.skein/skills/<state>/<name>/SKILL.md`, which is written once and may then be edited by the user.
- * A decision moves it to the directory of another state. Only `acceptSkill` writes into the repository.
+ * Manages proposed skills: instruction files for agents, generated from failures that recur in a repository's runs. Each is a
+ * file `.skein/skills/<state>/<name>/SKILL.md`, which is written once and may then be edited by the user. Accepting or rejecting
+ * it moves it to the directory of that state. Only `acceptSkill` writes into the repository.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rmdir, writeFile } from 'node:fs/promises';
@@ -20,9 +21,9 @@ export const SKILLS_DIRECTORY = '.agents/skills';
 export interface Skill {
   readonly name: string;
   readonly state: (typeof STATES)[number];
-  /** The normalised failure; null once its runs have expired. */
+  /** The normalised failure message, or null once the runs that had it have expired. */
   readonly failure: string | null;
-  /** Tasks in which it occurred, and how many of those landed later. */
+  /** The number of tasks in which the failure occurred. `fixed` is how many of them landed later. */
   readonly tasks: number;
   readonly fixed: number;
   readonly runs: readonly string[];
@@ -30,7 +31,7 @@ export interface Skill {
 }
 
 export interface SkillList {
-  /** Proposals first, and the most frequent first. */
+  /** Proposals come first, and within each state the most frequent. */
   readonly skills: readonly Skill[];
   readonly unreadable: readonly string[];
 }
@@ -39,7 +40,7 @@ export function skillSite(repository: string): LessonSite {
   return { io: { exec: direct }, repository, places: placesOf(repository) };
 }
 
-/** Writes the proposals that are new, and lists all. */
+/** Writes any new proposals, and lists all skills. */
 export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
   return withFileErrors(async () => {
     const { items, unreadable } = await readLessons(site);
@@ -77,7 +78,7 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
   });
 }
 
-/** The text of the file, without a byte order mark. */
+/** Returns the text of the skill's file, without a byte order mark. */
 export function readSkill({ path }: Skill): Promise<Outcome<string>> {
   return withFileErrors(async () => {
     try {
@@ -117,7 +118,7 @@ export async function acceptSkill(site: LessonSite, skill: Skill, directory: str
   });
 }
 
-/** It is not proposed again. A copy in the repository stays. */
+/** Rejects a skill, so that it is not proposed again. A copy in the repository is not removed. */
 export function rejectSkill(site: LessonSite, skill: Skill): Promise<Outcome<null>> {
   return withFileErrors(async () => {
     await move(site, skill, 'rejected');
@@ -128,7 +129,7 @@ export function rejectSkill(site: LessonSite, skill: Skill): Promise<Outcome<nul
 async function move(site: LessonSite, { name, path }: Skill, state: Skill['state']): Promise<void> {
   await mkdir(dirname(pathOf(site, state, name)), { recursive: true, mode: 0o700 });
   await rename(path, pathOf(site, state, name));
-  await rmdir(dirname(path)).catch(() => {}); // it stays if an editor left a file in it
+  await rmdir(dirname(path)).catch(() => {}); // fails harmlessly if an editor left a file in it
 }
 
 function pathOf({ places }: LessonSite, state: Skill['state'], name: string): string {

@@ -1,4 +1,4 @@
-/** Removes secrets from text that is about to be kept in a skill. It errs towards masking too much. */
+/** Removes secrets from text before it is stored in a skill or a memory. When in doubt, it masks too much. */
 import { isSecretName } from '../adapters/environment/env.ts';
 import { KNOWN_TOKEN, secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { MASK, Masker } from '../../../runtime/embedded/secrets/masker.ts';
@@ -21,7 +21,7 @@ export function redacted(
   return secrets.length === 0 ? plain : new Masker(secrets).text(plain);
 }
 
-/** Like `redacted`, for a note about code: long identifiers, paths, flags and commit ids stay. */
+/** Like `redacted`, but for a note about code: long identifiers, paths, flags and commit ids are kept. */
 export function redactedNote(text: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
   const isOpaque = (part: string): boolean =>
     part.length >= 16 &&
@@ -35,7 +35,7 @@ export function redactedNote(text: string, env: Readonly<Record<string, string |
   );
 }
 
-/** Nothing of such a file is quoted. */
+/** Whether a file's name suggests secrets, so that none of its content may be quoted. */
 export function isSecretFile(path: string): boolean {
   return SECRET_FILE.test(path);
 }

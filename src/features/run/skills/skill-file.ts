@@ -8,7 +8,10 @@ export const SKILL_NAME: RegExp = /^(?=.{1,64}$)[a-z0-9]+(?:-[a-z0-9]+)*$/;
 const DESCRIPTION_MAX = 1024;
 const SLUG_MAX = 40;
 
-/** Stable for a kind of failure, so that a decision about the proposal lasts. */
+/**
+ * Derives a skill's name from a kind of failure. The name is stable, so that an accepted or rejected proposal is recognised
+ * later.
+ */
 export function skillName(kind: string): string {
   const words =
     kind
@@ -20,7 +23,7 @@ export function skillName(kind: string): string {
 }
 
 export function skillText(kind: string, examples: readonly { readonly lesson: Lesson; readonly diff: string }[]): string {
-  // Some agents refuse angle brackets in a description.
+  // Some agents reject angle brackets in a description.
   const failure = kind.replaceAll(/<(\w+)>/g, (_, word: string) => word.toUpperCase()).replaceAll(/[<>\p{Cc}]/gu, ' ');
   const description = `How to avoid a failure that recurs in this repository: ${failure}. Use it before you finish a change, or when a check reports this.`;
   const sections = examples.map(({ lesson, diff }) =>
@@ -38,7 +41,7 @@ export function skillText(kind: string, examples: readonly { readonly lesson: Le
   return `${[head, advice, ...sections].join('\n\n')}\n`;
 }
 
-/** The description of a valid skill, or why an agent would not load it. */
+/** Returns the description of a valid skill, or the problem that would keep an agent from loading it. */
 export function parseSkill(name: string, text: string): { readonly description: string } | { readonly problem: string } {
   const [, yaml] = /^---[ \t]*\r?\n([^]*?)\r?\n---[ \t]*(?:\r?\n|$)/.exec(text) ?? [];
   if (yaml === undefined) return { problem: 'it must start with YAML front matter between two --- lines' };

@@ -1,4 +1,7 @@
-/** Reads what the user grants to sandboxed programs, and validates it before a run starts. */
+/**
+ * Reads the extra access that the user grants to sandboxed programs (paths, ignored files and local services), and validates it
+ * before a run starts.
+ */
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -15,7 +18,7 @@ export interface Grants {
   readonly sockets: readonly string[];
 }
 
-// The bounds of `work.Access`.
+// The limits in the schema of `work.Access`.
 const ENTRIES_MAX = 256;
 const ENTRY_LENGTH_MAX = 4096;
 const PORT = /^(?:(?:localhost|127\.0\.0\.1|\[::1\])?:)?(\d+)$/i;
@@ -34,7 +37,9 @@ export function grantsOf(access: work.Access | undefined, repository: string): G
   };
 }
 
-/** Refuses a grant that is malformed or names nothing, since the run would go on without what the user asked for. */
+/**
+ * Rejects a grant that is malformed or matches nothing, because the run would otherwise proceed without what the user asked for.
+ */
 export async function checkedAccess(access: work.Access, repository: string): Promise<Outcome<work.Access>> {
   const faults = {
     read: (path: string) =>
@@ -62,7 +67,7 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
   return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
 }
 
-/** One note for each agent whose cloud provider has a credentials folder on this machine that the sandbox will hide. */
+/** Returns a note for each agent whose cloud provider has a credentials folder on this machine that the sandbox will hide. */
 export function hiddenLoginNotes(
   {
     agents,

@@ -1,4 +1,7 @@
-/** What an agent's process is given in a run: its environment, its meter and the watch on the user's repository. */
+/**
+ * Provides what running an agent's process requires: its environment, its usage meter, loop detection, and a check that it did
+ * not change the user's repository.
+ */
 import { dirname } from 'node:path';
 import { direct } from '../../../runtime/embedded/index.ts';
 import { childEnv, compareFingerprints, fingerprint, freePort } from '../adapters/index.ts';
@@ -8,13 +11,14 @@ import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
+/** Refs that Skein itself moves while an agent runs, which the check ignores. */
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
 export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentNeeds {
   return {
     environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
-      ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is in a folder beside the workspace
+      ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is two levels below the attempt's directory
       ...(await services().variables()),
     }),
     shared: (run) => sharedOf(places, run),

@@ -1,6 +1,7 @@
 /**
- * Finds out, before anything is paid, whether an agent's own sandbox can start. Outside Skein's full sandbox Codex runs every command
- * in bubblewrap. Where namespaces are forbidden each command fails, and the turn still ends as a success that changed nothing.
+ * Checks, before any money is spent, whether an agent's own sandbox can start. Outside Skein's full sandbox, Codex runs every
+ * command in bubblewrap. Where namespaces are forbidden, each command fails but Codex still reports success, having changed
+ * nothing.
  */
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -10,13 +11,14 @@ import { direct } from '../../../runtime/embedded/exec.ts';
 import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/warden/remedy.ts';
 import { detectSandbox } from '../../../runtime/embedded/warden/sandbox.ts';
 
+/** Matches the arguments that disable the sandbox of Codex. */
 const UNCONFINED =
   /^(?:-s|-c|--sandbox=|--config=)?(?:sandbox_mode=)?["']?danger-full-access["']?$|^--yolo$|^--dangerously-bypass-/;
 const PROBE_MS_MAX = 30_000;
-/** Programs whose sandbox has started. A failure is not kept, because the user may repair the machine. */
+/** Programs whose sandbox is known to start. Failures are not cached, because the user may fix the machine. */
 const working = new Set<string>();
 
-/** The problem of the first of these agents that could run no command under this mode of Skein's sandbox; null when all can. */
+/** Returns the problem of the first agent that could not run commands under this mode of Skein's sandbox, or null if all can. */
 export async function agentSandboxProblem(
   agents: readonly Pick<work.AgentSpec, 'name' | 'argv'>[],
   mode: work.RunSpec['sandbox'],
@@ -26,7 +28,7 @@ export async function agentSandboxProblem(
   if (agent === undefined || working.has(agent.argv[0]!)) return null;
   const program = agent.argv[0]!;
   const restrictions = readRestrictions();
-  // Root gets Skein's sandbox without a user namespace, but bubblewrap asks for one.
+  // As root, Skein's sandbox works without a user namespace, but bubblewrap still needs one.
   const isAllowed = (await detectSandbox()).mode === 'full' && restrictions.sysctl === null;
   const failure = isAllowed ? undefined : await trySandbox(program);
   if (failure === undefined) {
@@ -47,7 +49,10 @@ function needsNamespaces(argv: readonly string[]): boolean {
   return !flags.some((flag) => UNCONFINED.test(flag));
 }
 
-/** Runs `true` in the sandbox of Codex, which needs no login and no model. Any failure that is not about namespaces is left to the run. */
+/**
+ * Runs `true` in the sandbox of Codex, which needs no login or model. Returns the error if it concerns namespaces, and leaves any
+ * other failure to the run.
+ */
 async function trySandbox(program: string): Promise<string | undefined> {
   const home = ['HOME', 'CODEX_HOME'].flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]));
   const { exitCode, stderr } = await direct([program, 'sandbox', '-c', 'sandbox_mode=read-only', '--', 'true'], {

@@ -1,6 +1,6 @@
 /**
- * What the sandboxed programs of a run can see and reach: the user's repository and tools without their secrets, Skein's own code,
- * throwaway layers over dependencies and build caches, and explicit grants.
+ * Determines what the sandboxed programs of a run can access: the user's repository and tools without their secrets, Skein's own
+ * code, temporary writable overlays ("layers") on dependencies and build caches, and explicit grants.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -24,9 +24,12 @@ export interface Confinement {
   readonly access?: work.Access | undefined;
 }
 
-const LAYERS_MAX = 24; // each is a mount for every program; beyond it one layer covers the whole repository
+const LAYERS_MAX = 24; // each layer costs a mount per program; above this, one layer covers the whole repository
 
-/** Returns a function that gives an activity its `io`: its programs are listed under `label` and also see the paths in `also`. */
+/**
+ * Returns a function that wraps an activity's `io` in the sandbox. Its programs are listed under `label`, and can also see the
+ * paths in `also`.
+ */
 export function confiner({
   places,
   access,
@@ -36,7 +39,7 @@ export function confiner({
     ...io,
     exec: async (argv, { sandbox: asked, ...options }) => {
       if (asked === undefined) return io.exec(argv, { ...options, label });
-      // A run is refused for this at its start, but it may be resumed or have workers on another machine.
+      // This is checked when a run starts, but the run may be resumed on another machine or have remote workers.
       const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], asked.mode);
       if (blocked !== null)
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
@@ -68,13 +71,17 @@ export function confiner({
       try {
         return await io.exec(argv, { ...options, label, env, sandbox });
       } finally {
-        await Promise.allSettled(warm.afterwards.map((job) => job())); // a cache that cannot be kept costs time, not a verdict
+        // Failing to save a cache only costs time, so it must not fail the program.
+        await Promise.allSettled(warm.afterwards.map((job) => job()));
       }
     },
   });
 }
 
-/** What a checkout's links lead to. Tools write caches beside their own packages, and fail where they cannot. */
+/**
+ * Returns the dependency directories that a checkout links to. They need a writable layer, because tools write caches next to
+ * their packages and fail if they cannot.
+ */
 function dependencyLayers(repository: string, found: Surveyed, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));
   return [
@@ -85,7 +92,10 @@ function dependencyLayers(repository: string, found: Surveyed, places: Places, {
   ].filter((path) => !writable.some((directory) => within(path, directory)));
 }
 
-/** A hidden ~/.npmrc still has to name its registries, because npm's cache is keyed by their addresses. */
+/**
+ * Replaces a hidden ~/.npmrc with a copy without secrets. npm still needs its registries, because its cache is keyed by their
+ * addresses.
+ */
 function publicNpmSettings(hidden: readonly string[], store: string): Record<string, string> {
   const own = realPath(process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'));
   if (own === null || !hidden.includes(own)) return {};

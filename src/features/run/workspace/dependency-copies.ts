@@ -1,4 +1,7 @@
-/** Points a program that gets no throwaway layers at its checkout's private copies of the dependencies. */
+/**
+ * Redirects a program to its checkout's private copies of the dependencies. This protects the user's installed packages where the
+ * sandbox cannot put a temporary overlay on them.
+ */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
 import { hookIntoCopy } from '../adapters/environment/languages-editable.ts';
@@ -7,7 +10,7 @@ import type { ExecOptions, Sandbox } from '../../../runtime/embedded/exec.ts';
 import { namesIn, realPath, within } from '../../../runtime/embedded/paths.ts';
 
 export interface Redirected {
-  /** The program's variables, with each Python environment replaced by its copy. */
+  /** The program's environment variables, with each Python environment replaced by its copy. */
   readonly env: Readonly<Record<string, string>>;
   /** The copies, which the program may write to. */
   readonly writable: readonly string[];
@@ -40,7 +43,7 @@ export async function withPrivateCopies(
     const copy = to + path.slice(from.length);
     return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
   };
-  // pnpm and uv hard-link new installations to their store, and so to the user's installed files.
+  // Make pnpm and uv copy packages. By default they hard-link to their store, and thereby to the user's installed files.
   const unlinked = {
     ...(existsSync(join(tree, 'pnpm-lock.yaml'))
       ? { npm_config_package_import_method: 'clone-or-copy', pnpm_config_package_import_method: 'clone-or-copy' }

@@ -1,4 +1,7 @@
-/** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
+/**
+ * Masks the secrets that a run passes to its programs as environment variables, in everything that its activities return and
+ * store.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { settingNames } from '../adapters/agents/agent-variables.ts';
 import { presetBehind } from '../adapters/agents/presets/preset-table.ts';
@@ -9,14 +12,14 @@ import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
 import { refusingSecrets } from '../adapters/secret-changes.ts';
 import type { WorkTable } from '../activity-options.ts';
 
-/** Passed to package managers without being named. Their URLs may hold a password. */
+/** Variables that package managers receive even if the user does not list them. Their URLs may contain a password. */
 const NETWORK_SETTING =
   /^(?:(?:https?|all)_proxy|(?:npm_config|yarn|go|pip|uv|cargo).*(?:proxy|registry|index(?:_url)?|find_links))$/i;
 
 export class PassedSecrets {
   readonly #names = new Set<string>();
   readonly #env: Readonly<Record<string, string | undefined>>;
-  /** Null while there is no secret: activities then run undecorated. */
+  /** Null while there is no secret, in which case activities run unwrapped. */
   #masker: Masker | null = null;
 
   constructor(
@@ -33,7 +36,10 @@ export class PassedSecrets {
     return this.#masker?.text(text) ?? text;
   }
 
-  /** `hasSecretFiles`: the run is granted ignored files, which screening reports as secrets when a change adds one. */
+  /**
+   * Wraps the activities with masking. `hasSecretFiles` is true if the sandbox grants git-ignored files, which screening reports
+   * as secrets if a change adds one.
+   */
   guard(table: WorkTable, hasSecretFiles = false): WorkTable {
     const guarded =
       <P, R>(activity: ActivityFunction<P, R>): ActivityFunction<P, R> =>
@@ -46,7 +52,7 @@ export class PassedSecrets {
     const { 'work.workspace': workspace, 'work.take': take } = table;
     return {
       ...(Object.fromEntries(all) as WorkTable),
-      // Its result is a path that later activities open.
+      // Do not mask this result, because it is a path that later activities open.
       'work.workspace': (payload, io) => (this.#masker === null ? workspace : masked(workspace, this.#masker))(payload, io),
       'work.agent': (payload, io) => {
         this.#includeAgent(payload.agent); // a remote worker learns of an agent only here

@@ -1,4 +1,4 @@
-/** The activity `work.workspace`: a private clone with its dependencies in place. */
+/** The `work.workspace` activity, which gives an attempt a private clone with its dependencies installed. */
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
 const SETUP_MS_MAX = 10 * 60_000;
-/** Beside the workspace, where its agent cannot write. */
+/** Stored next to the workspace, where the agent cannot write. */
 const VARIABLES_FILE = 'dependency-variables.json';
 
 export function preparedWorkspace({
@@ -24,7 +24,7 @@ export function preparedWorkspace({
   return workspaceActivity({
     places,
     prepare: async ({ repository, setup, sandbox = 'none', installOnline = false }, tree, { exec, signal }) => {
-      // What cannot be installed does not stop the agent, whose task may be to repair it. The checks of its change report it.
+      // A failed install does not stop the agent, whose task may be to fix it. The checks of its change report the failure.
       const { env } = await provideDependencies({
         clone: tree,
         repository,
@@ -41,7 +41,7 @@ export function preparedWorkspace({
       await copyGrantedFiles(repository, tree, access);
       if (setup === null) return;
       const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-setup-')));
-      // Sandboxed, because it runs the scripts of landed changes and earlier attempts, next to links to shared packages.
+      // Setup is sandboxed, because it runs scripts that agents may have edited, next to links to shared packages.
       const done = await exec(['sh', '-c', setup], {
         cwd: tree,
         env: childEnv({ from: process.env, temp, port: await freePort(), passEnv, extra: env }),
@@ -65,7 +65,10 @@ export function preparedWorkspace({
   });
 }
 
-/** The variables with which the agent of the attempt in this directory finds Go, Rust or Python packages that Skein installed. */
+/**
+ * Returns the environment variables through which an agent finds the Go, Rust or Python packages that Skein installed. `attempt`
+ * is the attempt's directory.
+ */
 export async function dependencyVariables(attempt: string): Promise<Record<string, string>> {
   const file = join(attempt, VARIABLES_FILE);
   return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Record<string, string>) : {};
