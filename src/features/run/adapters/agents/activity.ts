@@ -1,7 +1,7 @@
 /**
- * The activity `work.agent`: one agent's process on one task, in its own workspace. It sees the workspace, its task, the
- * failures of its own task and the landed results that the task needs. What it left in the files is taken by others
- * later: this activity commits nothing, merges nothing, and its result says nothing about success.
+ * Implements the `work.agent` activity, which runs one agent process on one task in a private workspace. The agent receives its
+ * task, the failures of earlier attempts and the results of the tasks that it depends on. Later activities collect and check its
+ * changes: this one does not commit or merge, and its result does not indicate whether the task succeeded.
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
@@ -32,14 +32,14 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
     const temp = shortTemp(payload.workspace);
     const clear = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
-    await clear(); // what a crashed attempt left
-    mkdirSync(temp, { mode: 0o700 }); // fails when another user has put something there
+    await clear(); // remove leftovers of a crashed attempt
+    mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
     const { memory: ask } = needs;
     let memory = NO_MEMORY;
     try {
-      // Recordings and the programs of goals read no prompt.
+      // Recorded agents and goal programs (those with `only` set) read no prompt, so they get no memories.
       if (ask !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
         memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
       const result =
@@ -56,6 +56,7 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
 
 type Worked = Omit<work.AgentResult, 'touched'>;
 
+/** Runs the agent program and builds its result. If the session to resume is gone, starts the program again with a new one. */
 async function labour(
   payload: work.AgentPayload,
   io: ActivityIo,
@@ -104,16 +105,16 @@ async function labour(
 }
 
 const GEMINI_EXIT_LOGIN = 41;
-/** What pi and Copilot CLI print, in place of an error event, when they have no login. */
+/** What the pi and Copilot CLIs print instead of an error event when they are not logged in. */
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
-/** The error that ended the program. aider, pi and older versions of OpenCode exit 0 after one. */
+/** Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error. */
 function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: Ran): AgentError | null {
   if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
   const lines = plainText(stderr).split('\n');
   if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
     return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
-  // Gemini exits with the HTTP status, of which the low byte remains.
+  // Gemini uses the HTTP status as its exit code, which keeps only the low byte.
   if (format === 'gemini-json' && error !== null)
     return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
   const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
@@ -123,13 +124,19 @@ function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr
   return error ?? (line === null ? null : { message: line, isOwn: true });
 }
 
-/** In the full sandbox the folders of known agents are hidden, and most places outside HOME are read-only. */
+/**
+ * Returns a hint for a read-only file system error. The full sandbox hides the state folders of known agents and makes most paths
+ * outside HOME read-only.
+ */
 function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
   const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
   return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
 }
 
-/** A login that works outside Skein fails inside when the sandbox hides it or its variable is withheld. */
+/**
+ * Appends a suggested fix to a login error. A login that works outside Skein fails inside it if the sandbox hides the credentials
+ * or the environment variable is not passed on.
+ */
 function withRemedy(
   refusal: work.ProviderRefusal | null,
   { agent, sandbox }: work.AgentPayload,
@@ -148,7 +155,7 @@ function withRemedy(
   return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 300)} (${remedy})`) };
 }
 
-/** Plays `<task>.<attempt>.patch`, else `<task>.patch`, onto the workspace: work that costs no tokens. */
+/** Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. This uses no tokens. */
 async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds, temp: string): Promise<Worked> {
   const directory = payload.agent.argv[1] ?? '';
   const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
@@ -175,14 +182,17 @@ async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeed
   return { ...free, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
 }
 
-/** A lost session is only started afresh when it did nothing yet: a second start after work would pay twice. */
+/**
+ * Whether resuming failed because the session no longer exists. Returns false once anything was spent, because restarting would
+ * pay for the same work twice.
+ */
 function sessionIsGone({ result, usage }: Ran, preset: Preset): boolean {
   if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
   if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
   return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
 }
 
-/** What the program keeps for itself in the tree is no part of the work; only what was not there before goes. */
+/** Removes files that the agent program created for its own use at the workspace root. Entries that existed before are kept. */
 async function clearLitter(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
   if (preset?.litter === undefined) return;
   for (const name of await readdir(workspace).catch(() => [])) {
@@ -199,7 +209,7 @@ function tailOf(result: ExecResult, usage: Usage, error: AgentError | null): str
   return `${endOf(said, TAIL_MAX / 2)}\n${endOf(stderr, TAIL_MAX / 2)}`.trim();
 }
 
-/** A record cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
+/** Returns the last `length` characters. The UTF-8 round trip replaces a split surrogate pair, which a record cannot store. */
 function endOf(text: string, length: number): string {
   return Buffer.from(text.slice(-length)).toString();
 }

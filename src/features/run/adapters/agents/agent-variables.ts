@@ -1,6 +1,7 @@
 /**
- * Which of the user's environment variables an agent gets. Credentials are listed by name in its spec (`passEnv`), which has them masked
- * in all output. Settings, such as a proxy, a region or a model, are no secrets and are looked up at each start.
+ * Selects which of the user's environment variables an agent receives. Credentials are listed by name in the agent's spec
+ * (`passEnv`), so their values are masked in all output. Settings such as a proxy, region or model are not secret and are looked
+ * up at each start.
  */
 import type { Preset } from './presets/preset-table.ts';
 
@@ -9,7 +10,7 @@ type Env = Readonly<Record<string, string | undefined>>;
 const PROXY = ['HTTP_PROXY', 'HTTPS_PROXY', 'ALL_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]);
 const NETWORK = [...PROXY, 'NODE_USE_ENV_PROXY', 'NODE_USE_SYSTEM_CA', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'DO_NOT_TRACK'];
 
-/** Passed only when the user has selected that provider for the agent: these open much more than a model. */
+/** Cloud credentials grant far more than model access, so they are passed only if the user selected that cloud for the agent. */
 const CLOUDS = {
   aws: { variables: ['AWS_*'], folder: '~/.aws', key: /^AWS_(?:ACCESS_KEY_ID|BEARER_TOKEN_BEDROCK|CONTAINER_CREDENTIALS_)/ },
   google: {
@@ -27,12 +28,15 @@ export function credentialNames(preset: Preset | undefined, env: Env): string[] 
   return [...(preset?.keys ?? []), ...namesOf(preset, env).filter((name) => CREDENTIAL.test(name))];
 }
 
-/** Names of the settings that are set, for an agent that has the network. */
+/** Returns the names of the non-secret variables that are set. They are passed to agents with network access. */
 export function settingNames(preset: Preset | undefined, env: Env): string[] {
   return namesOf(preset, env).filter((name) => !CREDENTIAL.test(name));
 }
 
-/** The cloud provider that `env` selects. `folder` has its credentials and is hidden by the sandbox; null when a variable has them. */
+/**
+ * Returns the cloud provider that `env` selects, or null. `selectedBy` is the selecting variable. `folder` is the credentials
+ * folder, which the sandbox hides, or null if an environment variable supplies the credentials.
+ */
 export function cloudOf(preset: Preset, env: Env): { readonly selectedBy: string; readonly folder: string | null } | null {
   const [selectedBy, cloud] = cloudsOf(preset, env)[0] ?? [];
   if (selectedBy === undefined || cloud === undefined) return null;

@@ -12,7 +12,7 @@ interface Price {
   readonly cacheWrite?: number;
 }
 
-/** By a part of the model's name. */
+/** Keyed by a substring of the model name. */
 export type UserPrices = Readonly<Record<string, Price>>;
 
 /** USD per million input tokens and cache reads, as Claude Code 2.1.358 counts them. The first match applies. */
@@ -29,21 +29,24 @@ const LIST_PRICES: readonly (readonly [model: RegExp, input: number, cacheRead: 
   [/3-5-haiku/, 0.8, 0.08],
   [/haiku/, 1, 0.1],
 ];
-/** Of the default model, which Claude Code also applies to models that it does not know. */
+/** The default model's price, which Claude Code also applies to unknown models. */
 const DEFAULT_PRICE = [/./, 4, 0.2] as const;
-/** These models charge a multiple for all tokens of a request whose prompt is longer. */
+/** For these models, a prompt longer than `tokens` multiplies the price of the whole request by `factor`. */
 const LONG_PROMPT = { model: /haiku-[5-9]\b/, tokens: 100_000, factor: 5 };
 /** Multiples of the input price. */
 const FACTORS = { output: 5, cacheWrite: 1.25, cacheWriteHour: 2, cacheRead: 0.1 };
 
-/** The user's prices as a run stores them, the most specific name first. */
+/** Converts the user's prices to the form that a run stores: micro-USD, with the longest model name first. */
 export function modelPrices(prices: UserPrices): Prices[number][] {
   return Object.entries(prices)
     .map(([model, price]) => ({ model, ...inMicros(price) }))
     .toSorted((a, b) => b.model.length - a.model.length);
 }
 
-/** Micro-USD for one answer. `outputMin`: the stream reports output tokens before they are complete. */
+/**
+ * Estimates the cost of one response in micro-USD. `outputMin` is a lower bound on its output tokens, needed because the stream
+ * reports usage before the output is complete.
+ */
 export function estimateClaudeCost(model: string, usage: Fields, outputMin: number, prices: Prices = []): number {
   const count = (value: unknown): number => sum(value) ?? 0;
   const [input, written, read] = [

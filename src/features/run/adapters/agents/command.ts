@@ -1,6 +1,6 @@
 /**
- * From a template to the command that runs. A value is one argument or one environment variable, never shell text, so that
- * nothing a task, a check or a file name says can be run. Pure.
+ * Builds an agent's prompt and expands its command template. Values are passed as arguments or environment variables, never as
+ * shell text, so task text, check output and file names cannot inject commands. Does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { directoryText } from '../task-directory.ts';
@@ -8,22 +8,22 @@ import { resultsText } from './results-text.ts';
 import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
 export interface CommandValues {
-  /** Title and text. */
+  /** The task's title and text. */
   readonly task: string;
-  /** The claims, one per line. */
+  /** The task's claims (globs of the paths that it may change), one per line. */
   readonly files: string;
   /** What was wrong with the earlier attempts of this task. */
   readonly failure: string;
   readonly workspace: string;
   readonly session: string;
-  /** The whole message for a model: task, claims, failures and what is expected. */
+  /** The full prompt for a model: instructions, task, claims, checks and earlier failures. */
   readonly prompt: string;
   readonly scratch: string;
   readonly usd: string;
 }
 
-const FAILURE_BYTES_MAX = 48 * 1024; // the task file has the failures whole
-/** One argument or variable may hold 128 KiB on Linux, with the words around the value. */
+const FAILURE_BYTES_MAX = 48 * 1024; // the task file contains the untruncated failures
+/** Linux limits one argument or variable to 128 KiB. This leaves space for the text around the value. */
 const ARGUMENT_BYTES_MAX = 120 * 1024;
 
 export function fitsArgument(value: string): boolean {
@@ -39,7 +39,7 @@ export function filesText(task: work.TaskSpec): string {
   return task.claims.join('\n');
 }
 
-/** Keeps the newest failures when they do not all fit. */
+/** Formats the failures of earlier attempts. Keeps the newest if they do not all fit. */
 export function failureText(failures: readonly string[]): string {
   const kept: string[] = [];
   let left = FAILURE_BYTES_MAX;
@@ -51,7 +51,7 @@ export function failureText(failures: readonly string[]): string {
   return kept.join('\n\n');
 }
 
-/** What is the same for every task: it comes first, so that servers have read it already. */
+/** Instructions shared by all tasks. They come first so that the provider's prompt cache can reuse them. */
 const RULE =
   'Work in the current directory and leave the change in the files. Do not commit, push or change git settings: the change is ' +
   'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; such a change does not land without review.';
@@ -59,7 +59,10 @@ const RULE =
 const CONTINUES =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
 
-/** From what all tasks share to what changes with each attempt. Begins with a word, never with a dash: a message may be a positional argument. */
+/**
+ * Builds the prompt, ordered from text shared by all tasks to text that changes with each attempt. It never starts with a dash,
+ * because it may be passed as a positional argument.
+ */
 export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
   const parts = [RULE, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
@@ -70,12 +73,12 @@ export function promptText(task: work.TaskSpec, failure: string, continues = fal
   return parts.join('\n\n');
 }
 
-/** Replaces placeholders in one pass, so that a value that looks like a placeholder stays what it is. */
+/** Replaces placeholders in one pass, so a value that itself looks like a placeholder is not expanded. */
 export function fill(argument: string, values: CommandValues): string {
   return argument.replace(PLACEHOLDER, (_, name: keyof CommandValues) => withoutNul(values[name]));
 }
 
-/** The same values for a shell line, which reads them as variables. */
+/** Returns the values as environment variables, which is how a shell command line reads them. */
 export function variables(values: CommandValues): Record<string, string> {
   return {
     SKEIN_TASK: withoutNul(values.task),
@@ -89,6 +92,7 @@ export function variables(values: CommandValues): Record<string, string> {
   };
 }
 
+/** Expands the placeholders in `argv`. In an `sh -c` script they become references to environment variables. */
 export function commandOf(argv: readonly string[], values: CommandValues): string[] {
   if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined) return argv.map((argument) => fill(argument, values));
   const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));

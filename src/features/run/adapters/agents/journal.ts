@@ -1,7 +1,7 @@
 /**
- * Codex, Gemini and Copilot print what they used late or never, and nothing of their sub-agents. They write it down after
- * each answer of a model, in the files from which a session can go on. These are read here while the program works, so that a limit
- * on tokens ends it in time. Reads only, and believes a file only when its first line names the session.
+ * Tracks an agent's token usage by polling its session log files ("journals") while it runs, so that a token limit can stop it in
+ * time. Codex, Gemini and Copilot print their usage late or never, and omit sub-agents, but they append it to these files after
+ * each model response. The files are only read, and one is counted only if its first line or its directory names the session.
  */
 import { constants } from 'node:fs';
 import { glob, open, readdir } from 'node:fs/promises';
@@ -10,28 +10,28 @@ import { setTimeout } from 'node:timers/promises';
 import { lineSplitter } from './lines.ts';
 import type { JournalReader } from './usage.ts';
 
-const LOOK_MS = 500; // a model takes seconds for an answer
-const HEAD_BYTES = 4096; // the session stands at the beginning of the first line
-const LOOK_BYTES_MAX = 8 * 1024 * 1024; // of one file at a time; the rest at the next look
+const LOOK_MS = 500; // frequent enough, since a model response takes seconds
+const HEAD_BYTES = 4096; // the session id is near the start of the first line
+const LOOK_BYTES_MAX = 8 * 1024 * 1024; // per file and poll; the next poll reads the rest
 
 export interface JournalOptions {
   /** The program's state folder. */
   readonly folder: string;
-  /** Below it; `{session}` stands for the beginning of its id. */
+  /** Glob for the session log, relative to `folder`. `{session}` is replaced by the first 8 characters of the session id. */
   readonly pattern: string;
-  /** As the program said it; null = not yet. */
+  /** Returns the session id that the program reported, or null if it has not yet. */
   readonly session: () => string | null;
-  /** One for each file: the program has one, and each of its sub-agents. */
+  /** Creates the reader for one file. The program and each of its sub-agents write separate files. */
   readonly reader: () => JournalReader;
-  /** Tokens of all of them since the attempt began, whenever there are more. */
+  /** Called with the attempt's total tokens across all files whenever the total grows. */
   readonly onTokens: (tokens: number) => void;
-  /** The program is through: its files are read once more. */
+  /** Aborted when the program exits. The files are then read one last time. */
   readonly ended: AbortSignal;
 }
 
-/** Resolves after the last look. A file that cannot be read counts for nothing. */
+/** Polls the session's logs and resolves after the final poll. Unreadable files are ignored. */
 export async function followJournal({ folder, pattern, session, reader, onTokens, ended }: JournalOptions): Promise<void> {
-  const followed = new Map<string, Followed | null>(); // null = of another session
+  const followed = new Map<string, Followed | null>(); // null marks a file of another session
   let directory: string | null = null;
   let told = 0;
   for (let isLast = false; !isLast;) {
@@ -56,7 +56,10 @@ export async function followJournal({ folder, pattern, session, reader, onTokens
   }
 }
 
-/** Where the session's own file lies, and those of its sub-agents beside it or below its id. */
+/**
+ * Finds the directory of the session's log. Sub-agent logs are in the same directory, or in a subdirectory named after the
+ * session.
+ */
 async function directoryOf(folder: string, pattern: string, session: string): Promise<string | null> {
   for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder }))
     if (await isOf(join(folder, path), session)) return dirname(join(folder, path));
@@ -72,7 +75,9 @@ async function isOf(path: string, session: string): Promise<boolean> {
   return dirname(path).endsWith(session) || (await read(path, 0, HEAD_BYTES)).includes(session);
 }
 
-/** Nothing where it is no plain file: what lies there was written by a program that is not trusted. */
+/**
+ * Reads up to `max` bytes at offset `from`. An untrusted program wrote the path, so anything but a regular file yields no bytes.
+ */
 async function read(path: string, from: number, max: number): Promise<Buffer> {
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => null);
   if (file === null) return Buffer.alloc(0);
@@ -87,6 +92,7 @@ async function read(path: string, from: number, max: number): Promise<Buffer> {
   }
 }
 
+/** Reads one log file incrementally and returns its running token total. */
 class Followed {
   readonly #path: string;
   readonly #reader: JournalReader;

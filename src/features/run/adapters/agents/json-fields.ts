@@ -1,4 +1,7 @@
-/** Reads fields of JSON lines that an untrusted program printed. Nothing here throws; whatever does not fit is null. */
+/**
+ * Reads fields from JSON lines printed by an untrusted program. These functions never throw, and return null for an invalid
+ * value.
+ */
 
 export type Fields = Record<string, unknown>;
 
@@ -15,17 +18,18 @@ export function object(value: unknown): Fields | null {
   return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : null;
 }
 
-/** A short string, such as an id or a name. */
+/** Accepts a non-empty string of at most 500 characters, such as an id or a name. */
 export function text(value: unknown): string | null {
   return typeof value === 'string' && value !== '' && value.length <= 500 ? value : null;
 }
 
+/** Converts a USD amount to micro-USD. */
 export function micros(usd: unknown): number | null {
   if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0 || usd > 1e9) return null;
   return Math.round(usd * 1e6);
 }
 
-/** Null when no part is a count: a sum of nothing is not zero tokens. */
+/** Adds up the parts that are valid counts. Returns null if there are none, because unreported usage is not zero usage. */
 export function sum(...parts: readonly unknown[]): number | null {
   const counts = parts.filter((part): part is number => typeof part === 'number' && Number.isFinite(part) && part >= 0);
   if (counts.length === 0) return null;

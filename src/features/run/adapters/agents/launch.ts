@@ -1,4 +1,4 @@
-/** Everything that an agent's process starts with: arguments, environment, stdin and what its sandbox lets it reach. */
+/** Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions. */
 import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -27,7 +27,8 @@ import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
-const CRITICAL_BID = '25'; // a quarter of a client's usual credits
+// What a critical task bids for priority at `skein models serve`: a quarter of a client's usual credits.
+const CRITICAL_BID = '25';
 
 export interface Launch {
   readonly argv: readonly string[];
@@ -35,17 +36,20 @@ export interface Launch {
   readonly stdin?: string;
   readonly sandbox: Sandbox;
   readonly stopSignal?: 'SIGINT' | undefined;
-  /** The session's id, for a program that is told it and names it only at its end. */
+  /** The session id that Skein chose, for a program that accepts one but reports it only on exit. */
   readonly session?: string;
-  /** The files with its subscription logins. */
+  /** The files that store the agent's subscription logins. */
   readonly logins: readonly string[];
-  /** Folders that are not writable, but whose logins it may refresh. */
+  /** Read-only folders whose login files the agent may still refresh. */
   readonly loginFolders: readonly LoginFolder[];
   /** Where the program records its tokens while it runs. */
   readonly journal: { readonly folder: string; readonly pattern: string } | null;
 }
 
-/** Writes the task file into `scratch` and creates the agent's state folders. The result gives one start of the program. */
+/**
+ * Writes the task file into `scratch` and creates the agent's state folders. Returns a function that builds the `Launch` for a
+ * new or a resumed session.
+ */
 export async function prepareLaunch(
   payload: work.AgentPayload,
   needs: AgentNeeds,
@@ -87,7 +91,7 @@ export async function prepareLaunch(
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
   const state = await prepareState(preset, given, payload);
-  // Where an administrator manages its MCP servers, Claude Code refuses to start with further ones.
+  // Claude Code refuses to start with additional MCP servers if an administrator manages its server list.
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
   const ofMemory = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
   const own = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
@@ -120,7 +124,7 @@ export async function prepareLaunch(
     if (agent.kind === 'model')
       return { ...common, argv: programOf(agent.argv), ...modelInput(payload, whole.prompt, briefing, env) };
     if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, whole.prompt) };
-    // A shell reads the values from variables; a preset gets them as arguments and needs no second copy.
+    // A shell command reads the values from environment variables. A preset gets them as arguments instead.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = commandOf(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...variables(values) } };
@@ -155,7 +159,7 @@ function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string
   const talk = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
   const instructions = (): string =>
     needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies);
-  // A reviewer's prompt has to end with the form of its verdict.
+  // A reviewer's prompt must end with the required verdict format, so the memories go first.
   const parts = review === null ? [instructions(), memories] : [memories, review];
   return {
     task: review ?? taskText(task) + talk,
@@ -180,7 +184,7 @@ function withinArguments(values: CommandValues): CommandValues {
   return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
 }
 
-/** For a spec that a program wrote itself. Options go before the message, which may be a positional argument. */
+/** Adds the resume arguments to a spec built in code. They go before the prompt, which may be a positional argument. */
 function withResume({ argv, resume }: work.AgentSpec): string[] {
   const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
   return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
@@ -190,11 +194,14 @@ function isFileIn(workspace: string, claim: string): boolean {
   try {
     return !isAbsolute(claim) && !claim.split('/').includes('..') && lstatSync(join(workspace, claim)).isFile();
   } catch {
-    return false; // a glob, or a file that the task creates
+    return false; // the claim is a glob, or a file that the task will create
   }
 }
 
-/** A model agent's key goes to stdin and leaves the environment, where every program that it starts could read it. */
+/**
+ * Builds the stdin and environment of a model agent. The API key is moved to stdin, because every child process could read it
+ * from the environment.
+ */
 function modelInput(
   { agent, budget, repository, sandbox, task }: work.AgentPayload,
   taskPrompt: string,
@@ -203,14 +210,14 @@ function modelInput(
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = modelOf(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = given;
-  // Node ignores the proxy variables unless it is told otherwise. A proxy cannot reach a model server on this machine.
+  // Node ignores the proxy variables unless `NODE_USE_ENV_PROXY` is set. A proxy cannot reach a model server on this machine.
   const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
   const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
-  // What the model wrote runs in a check: only where it cannot write elsewhere.
+  // A check executes code that the model wrote, so the `check` tool is offered only in the full sandbox.
   const offersCheck = sandbox === 'full';
   const checks = offersCheck ? task.checks : [];
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
-  // `skein models serve` shares its KV cache by these.
+  // `skein models serve` uses these headers to divide its KV cache among clients.
   const headers = {
     'x-skein-client': encodeURIComponent(agent.name),
     ...(task.critical === true ? { 'x-skein-bid': CRITICAL_BID } : {}),

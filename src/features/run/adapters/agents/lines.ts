@@ -1,4 +1,4 @@
-/** Bytes into lines as they come. A line over the bound is dropped whole: half a JSON line says nothing. */
+/** Splits an agent's output stream into lines. An overlong line is dropped entirely, because truncated JSON cannot be parsed. */
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 
 const LINE_LENGTH_MAX = 8 * 1024 * 1024; // agents print tool results with whole files in one line

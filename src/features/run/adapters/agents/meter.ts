@@ -1,18 +1,19 @@
 /**
- * What the agents of one run may use and have used, while they are at it: tokens by what they report line by line, memory, processes
- * and files by the warden's accounts. Money is known when an attempt ends, so that the room counts it. Holds sums of this sitting
- * on top of those before; starts and ends nothing.
+ * Tracks the resource usage of a run's agents against their limits while they are running. Tokens come from the agents' streamed
+ * reports and are added to the totals of earlier sessions. Memory, processes and files are enforced by the process supervisor,
+ * through the accounts defined here. The run actor totals the cost when an attempt ends. The meter never starts or stops a
+ * process.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Account } from '../../../../runtime/embedded/exec.ts';
 import type { Usage } from './usage.ts';
 
-/** One attempt under the meter. */
+/** The meter's handle for one running attempt. */
 export interface Metered {
   readonly accounts: readonly Account[];
-  /** What is left of the agent's own time in this sitting; null = it has as long as the run. */
+  /** The agent's remaining wall time in this session and the violation to report when it expires, or null if it has no limit. */
   readonly time: { readonly leftMs: number; readonly over: work.Over } | null;
-  /** With every report: the limit that is passed now, or null. */
+  /** Records the attempt's cumulative usage. Returns the limit that is now exceeded, or null. */
   at(usage: Pick<Usage, 'cost' | 'tokens'>): work.Over | null;
   end(): void;
 }
@@ -33,22 +34,22 @@ export class Meter {
     this.#sum = [...this.#tokens.values()].reduce((all, tokens) => all + tokens, 0);
   }
 
-  /** Agents at once that the run's account has room for. */
+  /** How many agents can run concurrently within the run's resource limits. */
   get places(): number {
     return this.#places;
   }
 
-  /** One had to give way to the others: from now on there is one less at a time. */
+  /** Lowers the concurrency limit by one, after an attempt was stopped to free resources for the others. */
   gaveWay(): void {
     this.#places = Math.max(1, Math.min(this.#places, this.#running) - 1);
   }
 
-  /** Of everything that the run starts. */
+  /** The supervisor account that covers every process of the run. */
   get account(): Account {
     return { scope: 'run', who: this.#run, allowance: this.#limits.all ?? {} };
   }
 
-  /** `budget`: micro-units reserved for it; null = no cap. */
+  /** Starts metering an attempt. `budget` is the amount reserved for it in micro-units, or null for no cap. */
   begin(task: string, agent: string, budget: number | null = null): Metered {
     const each = this.#limits.each ?? {};
     const isShare = budget !== null && budget < (each.cost ?? Infinity);
@@ -85,6 +86,7 @@ export class Meter {
   }
 }
 
+/** Marks a violation as exceeding the attempt's reserved share of a budget, rather than the configured per-attempt limit. */
 function withShare(found: work.Over | null, share: boolean): work.Over | null {
   return found === null || !share ? found : { ...found, share };
 }

@@ -1,6 +1,6 @@
 /**
- * `acp:COMMAND` as an agent: any program that speaks the Agent Client Protocol on its standard streams. This file is the host's side.
- * The protocol client (main.ts) is a program of its own, so that it runs inside the sandbox together with COMMAND.
+ * Host-side support for `acp:COMMAND` agents, which are programs that speak the Agent Client Protocol (ACP) on their standard
+ * streams. The protocol client (main.ts) is a separate program so that it runs inside the sandbox together with COMMAND.
  */
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, dirname, extname, isAbsolute, resolve } from 'node:path';
@@ -13,10 +13,10 @@ import { knownAgent } from './known-agents.ts';
 /** What the client reads from stdin, as JSON. */
 export interface AcpJob {
   readonly prompt: string;
-  /** As an earlier attempt reported it; null starts a new session. */
+  /** The session that an earlier attempt reported, or null to start a new one. */
   readonly session: string | null;
   readonly sandbox: work.RunSpec['sandbox'];
-  /** For the whole attempt. */
+  /** Time limit for the whole attempt. */
   readonly timeoutMs: number;
 }
 
@@ -52,20 +52,26 @@ export function parseAcpCommand(
   return { ok: true, argv: [isPath ? resolve(from.cwd, program) : program, ...args] };
 }
 
-/** The preset whose environment variables and state folders this command needs; null for an unknown program. */
+/**
+ * Returns the name of the preset whose environment variables and state folders this command needs, or null if the program is
+ * unknown.
+ */
 export function acpPresetName(argv: readonly string[]): string | null {
   return knownAgent(argv)?.preset ?? null;
 }
 
-// The entry has this file's own extension: `.ts` in source, `.js` published.
+// Path of the client program. It has the same extension as this file: `.ts` in source and `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
-/** The command line of the client, which starts `argv`. */
+/** Returns the command line of the ACP client, which in turn starts `argv`. */
 export function acpProgram(argv: readonly string[]): string[] {
   return [process.execPath, entry, ...argv];
 }
 
-/** What the client and the agent must be able to read, even below /tmp: Skein's installation and the files that the command names. */
+/**
+ * Returns the paths that the sandbox must leave readable, even under /tmp: Skein's installation and the files named in the
+ * command.
+ */
 export function acpReadable(argv: readonly string[]): string[] {
   const named = argv
     .filter((word) => isAbsolute(word))
@@ -73,7 +79,7 @@ export function acpReadable(argv: readonly string[]): string[] {
   return [...readableOf(), ...named];
 }
 
-/** The client's stdin. */
+/** Serializes the job that the client reads from stdin. */
 export function acpJob({ session, sandbox, agent }: work.AgentPayload, prompt: string): string {
   const job: AcpJob = { prompt, session, sandbox, timeoutMs: agent.timeout };
   return JSON.stringify(job);

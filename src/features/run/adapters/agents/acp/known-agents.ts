@@ -1,32 +1,35 @@
-/** What Skein knows about particular ACP agents beyond the protocol. Any other program works with the protocol alone. */
+/**
+ * Setup details and quirks of specific Agent Client Protocol (ACP) agents. An agent that is not listed here needs only the
+ * protocol.
+ */
 import { basename } from 'node:path';
 
 export interface KnownAgent {
-  /** The preset whose environment variables and state folders it shares. */
+  /** The preset whose environment variables and state folders the agent shares. */
   readonly preset: string;
   readonly install: string;
-  /** Variables that it gets unless the user passes them. */
+  /** Default environment variables. Values that the user passes take precedence. */
   readonly env?: (isSandboxed: boolean) => Readonly<Record<string, string>>;
-  /** The session mode that switches off its own sandbox, which cannot start inside Skein's. */
+  /** The session mode that disables the agent's own sandbox, which cannot start inside Skein's. */
   readonly sandboxedMode?: string;
-  /** It reads its key without `authenticate`, and that request would replace the user's stored login. */
+  /** The agent reads its API key without an `authenticate` request, and that request would overwrite the user's stored login. */
   readonly skipsAuthenticate?: true;
-  /** It reports the tokens of its last answer only, so the total is unknown. */
+  /** The agent reports tokens for its last response only, so the total is unknown. */
   readonly hasPartialTokens?: true;
-  /** Its cost starts at zero in each process, where the protocol counts the whole session. */
+  /** The agent's reported cost restarts at zero in each process, although the protocol defines it as the session total. */
   readonly hasCostPerProcess?: true;
 }
 
 const GEMINI: KnownAgent = {
   preset: 'gemini',
   install: 'npm install -g @google/gemini-cli',
-  env: () => ({ GEMINI_CLI_TRUST_WORKSPACE: 'true' }), // every clone is a folder that it has not seen
+  env: () => ({ GEMINI_CLI_TRUST_WORKSPACE: 'true' }), // Gemini would distrust every clone as a new folder
   skipsAuthenticate: true,
 };
 const OPENCODE: KnownAgent = {
   preset: 'opencode',
   install: 'npm install -g opencode-ai',
-  // By default it runs commands and web requests without asking.
+  // By default OpenCode runs commands and web requests without asking for permission.
   env: (isSandboxed) => (isSandboxed ? {} : { OPENCODE_PERMISSION: '{"bash":"ask","webfetch":"ask"}' }),
   hasPartialTokens: true,
 };
@@ -37,7 +40,7 @@ const CLAUDE: KnownAgent = {
 };
 const CODEX: KnownAgent = { preset: 'codex', install: 'npm install -g @zed-industries/codex-acp', sandboxedMode: 'full-access' };
 
-/** By the name of the program, and of its package. */
+/** Keyed by both program name and package name. */
 const KNOWN = new Map([
   ['gemini', GEMINI],
   ['gemini-cli', GEMINI],
@@ -49,7 +52,7 @@ const KNOWN = new Map([
 ]);
 const LAUNCHER = /^(?:env|npx|bunx|pnpm|yarn|dlx|-.*|\w+=.*)$/s;
 
-/** Also finds the program behind a launcher, as in `npx -y @google/gemini-cli@latest --acp`. */
+/** Looks up the agent that `argv` starts, also behind a launcher, as in `npx -y @google/gemini-cli@latest --acp`. */
 export function knownAgent(argv: readonly string[]): KnownAgent | undefined {
   const program = argv.find((word) => !LAUNCHER.test(word) && !LAUNCHER.test(basename(word))) ?? '';
   return KNOWN.get(basename(program).replace(/@.*/, ''));

@@ -1,6 +1,7 @@
 /**
- * The ACP client program. It runs in the attempt's workspace and sandbox, starts the command in its arguments, reads its job from
- * stdin and prints `acp-jsonl`. It exits 0 when the agent ended its turn, and otherwise 1.
+ * The Agent Client Protocol (ACP) client program. It runs in the attempt's workspace and sandbox, starts the agent command given
+ * in its arguments, reads its job from stdin and prints `acp-jsonl` lines. It exits with 0 if the agent ended its turn normally,
+ * else 1.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -13,8 +14,8 @@ import { knownAgent } from './known-agents.ts';
 import { AcpSession, type Ending } from './session.ts';
 import type { AcpLine } from './updates.ts';
 
-const CANCEL_MS = 1_000; // for the agent's answer with its usage; the runtime kills both soon after
-const EXIT_MS = 2_000; // for the agent to save its session
+const CANCEL_MS = 1_000; // time for a cancelled agent to report its usage before the runtime kills both processes
+const EXIT_MS = 2_000; // time for the agent to save its session
 
 const job = JSON.parse(await text(process.stdin)) as AcpJob;
 const [program = '', ...args] = process.argv.slice(2);
@@ -32,7 +33,7 @@ const exited = new Promise<string>((resolve) => {
   );
 });
 
-/** The protocol's lines. Anything else on the agent's stdout is for a person, such as a usage message. */
+/** Yields the JSON protocol lines on the agent's stdout. Other output, such as a usage message, is forwarded to stderr. */
 async function* messages(): AsyncGenerator<Uint8Array> {
   for await (const line of createInterface({ input: child.stdout, crlfDelay: Infinity })) {
     if (line.trimStart().startsWith('{')) yield Buffer.from(`${line}\n`);
@@ -57,7 +58,7 @@ const ending = await Promise.race([
     const lost = `broke the connection: ${error instanceof Error ? error.message : String(error)}`;
     return failed(`${program} ${await Promise.race([exited, wait(EXIT_MS, lost)])}`);
   }),
-  // A process that the agent left behind can keep the connection open.
+  // A child process that outlives the agent can keep the connection open, so watch for the agent's exit too.
   exited.then((how) => wait(EXIT_MS, failed(`${program} ${how}`))),
   cancelled,
 ]);

@@ -1,6 +1,6 @@
 /**
- * Answers an ACP agent's permission requests on the user's behalf. Files may be edited inside the workspace. Shell commands and
- * everything else with unknown effects need the full sandbox, which is what confines them.
+ * Answers the permission requests of an Agent Client Protocol (ACP) agent on the user's behalf. The agent may edit files inside
+ * the workspace. Shell commands and other tools with unknown effects are allowed only in the full sandbox, which confines them.
  */
 import { lstatSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
@@ -15,11 +15,14 @@ export interface Confines {
 
 export interface Decision {
   readonly outcome: RequestPermissionOutcome;
-  /** Why the request was denied; null when it was allowed. */
+  /** Why the request was denied, or null if it was allowed. */
   readonly denial: string | null;
 }
 
-/** Never chooses an option that the agent would remember, except in the full sandbox when it offers no other. */
+/**
+ * Allows or denies one tool call. An "always allow" option, which the agent would remember, is chosen only in the full sandbox
+ * and only if there is no "allow once" option.
+ */
 export function decide(call: ToolCallUpdate, options: readonly PermissionOption[], confines: Confines): Decision {
   const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
   const objection = objectionTo(call, confines);
@@ -43,11 +46,11 @@ function objectionTo(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Con
   const paths = pathsOf(call);
   if (paths.length === 0 && !isSandboxed) return 'the request names no file, so it needs the full sandbox';
   for (const path of paths) {
-    // Not normalised: `link/..` is the parent of the link's target.
+    // The path is deliberately not normalised, because `link/..` is the parent of the link's target.
     const real = realPath(isAbsolute(path) ? path : `${workspace}${sep}${path}`);
     const inside = partsBelow(workspace, real);
     if (inside === null && (temp === undefined || partsBelow(temp, real) === null)) return `${path} is outside the workspace`;
-    // Git runs what its configuration and hooks name.
+    // Writing to `.git` would let the agent run programs through git's configuration and hooks.
     if (writes && inside?.some((part) => part.toLowerCase() === '.git') === true) return `${path} belongs to git`;
   }
   return null;
@@ -64,7 +67,7 @@ function pathsOf({ locations, content, rawInput }: ToolCallUpdate): string[] {
   ];
 }
 
-/** Resolves the links of a path that need not exist yet. Returns null when it cannot be resolved, as with a dangling link. */
+/** Resolves symbolic links in a path that may not exist yet. Returns null if that fails, for example on a dangling link. */
 function realPath(path: string): string | null {
   try {
     if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync.native(path);
@@ -77,6 +80,7 @@ function realPath(path: string): string | null {
   return joined === path ? joined : realPath(joined);
 }
 
+/** Returns the segments of the resolved path `real` relative to `folder`, or null if it is outside that folder. */
 function partsBelow(folder: string, real: string | null): string[] | null {
   const top = realPath(folder);
   const parts = top === null || real === null ? null : relative(top, real).split(sep);

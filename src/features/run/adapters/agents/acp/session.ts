@@ -1,4 +1,7 @@
-/** One attempt as an ACP client: initialize, open or load a session, authenticate if the agent demands it, and send the prompt. */
+/**
+ * Runs one attempt as an Agent Client Protocol (ACP) client: initializes the connection, opens or loads a session, authenticates
+ * if the agent requires it, and sends the prompt.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import * as acp from '@agentclientprotocol/sdk';
 import type { AcpJob } from './agent.ts';
@@ -13,7 +16,7 @@ export interface Surroundings {
   readonly known: KnownAgent | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly print: (line: AcpLine) => void;
-  /** For the user; it goes to the transcript. */
+  /** Writes a warning for the user to the transcript. */
   readonly warn: (text: string) => void;
 }
 
@@ -38,7 +41,7 @@ export class AcpSession {
   #isPrompted = false;
   #isCancelled = false;
   #replayed = 0;
-  /** Micro-USD that the session had cost before this attempt, and has cost by now. */
+  /** The session's cost before this attempt, in micro-USD. `#cost` is the latest total that the agent reported. */
   #costBefore = 0;
   #cost: number | null = null;
   #tokens: number | null = null;
@@ -54,7 +57,7 @@ export class AcpSession {
       .connect({ ...stream, readable: stream.readable.pipeThrough(keepingCost()) }).agent;
   }
 
-  /** Resolves with the agent's own errors too. Rejects when the connection is lost. */
+  /** Runs the attempt. An error reported by the agent resolves to a failed result. Rejects only if the connection is lost. */
   async run(): Promise<Ending> {
     try {
       const initialized = await this.#initialize();
@@ -76,14 +79,15 @@ export class AcpSession {
     }
   }
 
-  /** Asks the agent to stop; `run` then ends with its answer. */
+  /** Asks the agent to stop. `run` then resolves with the agent's response. */
   cancel(): void {
     this.#isCancelled = true;
     this.#printer.end();
-    if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {}); // it is already gone
+    // The agent has already exited.
+    if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {});
   }
 
-  /** Returns a string that says why the agent cannot be used. */
+  /** Returns the agent's response, or an error message if the agent cannot be used. */
   async #initialize(): Promise<acp.InitializeResponse | string> {
     const limitMs = Math.min(INITIALIZE_MS, this.#job.timeoutMs / 2);
     // The agent shares this file system and sandbox, so it uses its own tools for files and commands.
@@ -97,7 +101,7 @@ export class AcpSession {
 
   async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
     const { env, confines } = this.#around;
-    // Outside the full sandbox, a request to use such a tool would be denied.
+    // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools would be denied.
     const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
     const mcpServers = command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
     const place = { cwd: confines.workspace, mcpServers };
@@ -122,6 +126,7 @@ export class AcpSession {
     return created.modes ?? null;
   }
 
+  /** Waits until the agent stops replaying the history of a loaded session. */
   async #awaitReplay(): Promise<void> {
     for (let waits = 0, seen = -1; seen !== this.#replayed && waits < REPLAY_WAITS_MAX; waits++) {
       seen = this.#replayed;
@@ -130,7 +135,7 @@ export class AcpSession {
     }
   }
 
-  /** A method that needs no person: one named after a key that the environment has, as `openai-api-key` is. */
+  /** Finds a non-interactive authentication method: one whose id, such as `openai-api-key`, matches a variable that is set. */
   #keyMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
     if (this.#around.known?.skipsAuthenticate === true) return undefined;
     return methods.find((method) => {
@@ -151,7 +156,7 @@ export class AcpSession {
     this.#isPrompted = true;
     const prompt = [{ type: 'text' as const, text: this.#job.prompt }];
     const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#id!, prompt });
-    await wait(0); // updates that came just before the response are still being handled
+    await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
     const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
     if (typeof tokens === 'number' && this.#around.known?.hasPartialTokens !== true) this.#tokens = tokens;
@@ -166,7 +171,7 @@ export class AcpSession {
     if (update.cost?.currency.toUpperCase() !== 'USD') return;
     const cost = Math.round(update.cost.amount * 1e6);
     if (!Number.isSafeInteger(cost) || cost < 0) return;
-    if (cost < this.#costBefore) this.#costBefore = 0; // the agent counts from zero again
+    if (cost < this.#costBefore) this.#costBefore = 0; // the agent restarted its count at zero
     this.#cost = cost;
     this.#printSession();
     this.#printUsage();
@@ -179,7 +184,10 @@ export class AcpSession {
     return outcome;
   }
 
-  /** The protocol reports the cost of the whole session, so the next attempt must know what has already been charged. */
+  /**
+   * Prints the session as `id@cost`. ACP reports the cost of the whole session, so the next attempt needs the amount already
+   * charged.
+   */
   #printSession(): void {
     this.#around.print({ type: 'session', session: `${this.#id}@${this.#cost ?? this.#costBefore}` });
   }
@@ -190,7 +198,9 @@ export class AcpSession {
   }
 }
 
-/** The SDK drops a usage update whose context size is null, as it is behind some gateways, and the cost would go with it. */
+/**
+ * Sets a dummy context size on usage updates. Some gateways report null, and the SDK would then drop the update with its cost.
+ */
 function keepingCost(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
   return new TransformStream({
     transform(message, controller) {

@@ -1,4 +1,7 @@
-/** Turns an ACP session's updates into `acp-jsonl` lines: whole messages, and each tool call once with its result. */
+/**
+ * Converts the streamed updates of an Agent Client Protocol (ACP) session into `acp-jsonl` lines. Text chunks are joined into
+ * whole messages, and each tool call is printed once, followed by its result.
+ */
 import type { SessionUpdate, ToolCallUpdate } from '@agentclientprotocol/sdk';
 import type { work } from '../../../../../core/contracts/index.ts';
 
@@ -9,13 +12,13 @@ export type AcpLine =
   | { readonly type: 'tool'; readonly tool: string; readonly input: string }
   | { readonly type: 'result'; readonly tool: string; readonly ok: boolean; readonly text: string }
   | { readonly type: 'denial'; readonly tool: string; readonly text: string }
-  /** Totals of this attempt; null = unknown. */
+  /** Totals for this attempt, or null if unknown. */
   | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null }
   | {
       readonly type: 'end';
       readonly ok: boolean;
       readonly why: string;
-      /** The provider's HTTP status, where the agent passes it on. */
+      /** The provider's HTTP status, if the agent reports it. */
       readonly status?: number;
       readonly provider?: work.ProviderRefusal;
     };
@@ -27,7 +30,7 @@ interface Call {
 }
 
 const MESSAGE_MAX = 1024 * 1024; // a longer message is printed in parts
-const IDLE_MS = 2_000; // after this silence, a finished sentence is printed without waiting for the rest
+const IDLE_MS = 2_000; // after this much inactivity, print buffered text that ends in whitespace or punctuation
 
 export class UpdatePrinter {
   readonly #print: (line: AcpLine) => void;
@@ -52,7 +55,7 @@ export class UpdatePrinter {
     if (update.sessionUpdate !== 'tool_call' && update.sessionUpdate !== 'tool_call_update') return;
     const call = this.#merge(update);
     const { status, rawInput, toolCallId } = call.fields;
-    // The first notice of a pending call often lacks its arguments.
+    // The first notification of a pending call often lacks its arguments.
     const hasArguments = update.sessionUpdate === 'tool_call_update' && hasFields(rawInput);
     if ((status ?? 'pending') !== 'pending' || hasArguments) this.#printCall(call);
     if (status !== 'completed' && status !== 'failed') return;
@@ -61,7 +64,7 @@ export class UpdatePrinter {
     this.#print({ type: 'result', tool: toolName(call.fields), ok: status === 'completed', text: resultText(call.fields) });
   }
 
-  /** Prints the call that a permission request is about, and returns all that is known of it. */
+  /** Prints the tool call that a permission request refers to, and returns its accumulated fields. */
   requested(update: ToolCallUpdate): ToolCallUpdate {
     const call = this.#merge(update);
     this.#printCall(call);
@@ -74,7 +77,7 @@ export class UpdatePrinter {
     this.#print({ type: 'denial', tool: toolName(call.fields), text: `${call.fields.title ?? 'request'}: ${reason}` });
   }
 
-  /** Prints all that is still held back. */
+  /** Prints any remaining tool calls and buffered text. */
   end(): void {
     for (const call of this.#calls.values()) this.#printCall(call);
     this.flush();
@@ -86,7 +89,7 @@ export class UpdatePrinter {
     this.#message = '';
   }
 
-  /** An update holds only the fields that changed. */
+  /** Merges an update, which contains only the changed fields, into the stored call. */
   #merge(update: ToolCallUpdate): Call {
     const call = this.#calls.get(update.toolCallId) ?? { fields: update, isPrinted: false, isDenied: false };
     const changed = Object.entries(update).filter(([, value]) => value !== null && value !== undefined);
@@ -100,7 +103,7 @@ export class UpdatePrinter {
     call.isPrinted = true;
     this.flush();
     const { title, rawInput, content } = call.fields;
-    // Without arguments, the diff is what tells two edits of one file apart; otherwise they would look like a loop.
+    // If a call has no arguments, use its diff. Otherwise two different edits of one file would look like a loop.
     const diffs = (content ?? []).flatMap((part) => (part.type === 'diff' ? [part.newText] : []));
     const input = { description: title, ...(hasFields(rawInput) ? rawInput : diffs.length > 0 ? { newText: diffs } : {}) };
     this.#print({ type: 'tool', tool: toolName(call.fields), input: JSON.stringify(input) });

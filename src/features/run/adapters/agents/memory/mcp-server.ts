@@ -1,4 +1,7 @@
-/** The MCP server that a coding agent gets. It has the memory tools and nothing else, and reads no file of the state directory. */
+/**
+ * The MCP server for coding agents. It offers only the memory tools, and forwards calls to the attempt's socket instead of
+ * reading the state directory.
+ */
 import { callMemoryTool, MEMORY_TOOLS } from './tools.ts';
 
 const INSTRUCTIONS =

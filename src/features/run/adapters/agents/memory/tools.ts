@@ -1,4 +1,6 @@
-/** The two memory tools of a coding agent, and the call that takes them from its sandbox to the socket of its attempt. */
+/**
+ * Defines a coding agent's two memory tools, and forwards tool calls from its sandbox to the host through the attempt's socket.
+ */
 import { callControl } from '../../../../../runtime/embedded/control/host-file.ts';
 
 export const PROPOSAL_CHARS_MAX = 1000;
@@ -27,13 +29,13 @@ export const MEMORY_TOOLS: readonly {
 
 export interface ToolResult {
   readonly ok: boolean;
-  /** For the agent to read. */
+  /** The message shown to the agent. */
   readonly text: string;
-  /** Of a recall. */
+  /** The memories that `recall` found. */
   readonly found?: readonly object[];
 }
 
-/** Never rejects. The host validates `input`. */
+/** Sends a tool call to the host, which validates `input`. Never rejects. */
 export async function callMemoryTool(socket: string, verb: 'recall' | 'propose', input: unknown): Promise<ToolResult> {
   if (socket === '') return { ok: false, text: 'this task has no memory, and one in its clone would be thrown away' };
   const answer = await callControl(socket, { ...(input as object), verb }, ANSWER_MS);

@@ -1,7 +1,7 @@
 /**
- * `model:<provider>/<name>` as an agent: which endpoint, which key by the name of its variable, which limits, which price. The choice
- * is data in the agent's `argv`, so that plan, ledger and resume hold all of it; the key itself is never in it. Looks at the file
- * system only to see that the packages are there; starts nothing.
+ * Resolves a `model:<provider>/<name>` agent to its endpoint, API key variable, limits and price. The configuration is encoded in
+ * the agent's `argv`, so the plan, the ledger and a resumed run all have it. The key itself is never included. This file reads
+ * the file system only to check that packages are installed, and starts no process.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire, findPackageJSON } from 'node:module';
@@ -9,22 +9,25 @@ import { basename, dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../../../core/contracts/index.ts';
 
-/** Micro-USD for a million tokens. */
+/** Prices in micro-USD per million tokens. */
 export interface TokenPrice {
   readonly input: number;
   readonly output: number;
-  /** Of input that is read from the provider's cache. Default: `input`. */
+  /** Price of input read from the provider's cache. Default: `input`. */
   readonly cacheRead?: number;
-  /** Of input that is written to it. Default: 1.25 times `input`. */
+  /** Price of input written to the provider's cache. Default: 1.25 times `input`. */
   readonly cacheWrite?: number;
 }
 
 export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
 
 export interface ContextSettings {
-  /** Size of the repository map in characters; 0 = no map. */
+  /** Size of the repository map in characters. 0 disables the map. */
   readonly map: number;
-  /** True: one map of the run's base precedes every task. False: each attempt gets a current map after its task. */
+  /**
+   * If true, all tasks share one map of the run's base commit, placed before the task. If false, each attempt gets an up-to-date
+   * map after the task.
+   */
   readonly share: boolean;
   readonly prune: boolean;
   readonly cache: CacheStyle;
@@ -32,7 +35,7 @@ export interface ContextSettings {
   readonly window: number;
 }
 
-/** What the user declared; null = the usual. */
+/** The user's settings for a model agent. A null field selects the default. */
 export interface ModelWish {
   readonly baseUrl: string | null;
   readonly apiKeyEnv: string | null;
@@ -45,30 +48,30 @@ export interface ModelWish {
 export interface Model {
   readonly provider: string;
   readonly name: string;
-  /** Null = where the provider's package goes by itself. */
+  /** The endpoint, or null for the provider package's default. */
   readonly baseUrl: string | null;
-  /** Name of the variable that holds the key; '' = none is sent. */
+  /** Name of the environment variable with the API key, or '' to send no key. */
   readonly keyFrom: string;
-  /** Answers of the model in one attempt. */
+  /** Maximum number of model responses per attempt. */
   readonly stepsMax: number;
-  /** Tokens in and out in one attempt. */
+  /** Maximum input plus output tokens per attempt. */
   readonly tokensMax: number;
   readonly price: TokenPrice | null;
-  /** What differs from the defaults. */
+  /** Overrides of the default context settings. */
   readonly context?: Partial<ContextSettings>;
 }
 
 export const NO_WISH: ModelWish = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
-/** Where a provider needs no package of its own. */
+/** The generic provider for any OpenAI-compatible endpoint. */
 export const COMPATIBLE = 'openai-compatible';
 const SDK = { name: 'ai', major: 7 } as const;
-const STEPS = 60; // answers; published agents end well-formed tasks of a file or two within 40
-const TOKENS = 2_000_000; // each answer sends the whole conversation again: 60 times some 30,000
+const STEPS = 60; // published agents finish well-specified tasks on one or two files within 40 responses
+const TOKENS = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
 // The map is at most as large as one tool result.
 const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
-/** Where the usual name is not `<PROVIDER>_API_KEY`. */
+/** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
 const USUAL_KEYS: Readonly<Record<string, string>> = {
   google: 'GOOGLE_GENERATIVE_AI_API_KEY',
   togetherai: 'TOGETHER_API_KEY',
@@ -79,7 +82,7 @@ export type ModelAnswer =
   | { readonly ok: true; readonly model: Model }
   | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
 
-/** `spec` is `model:<provider>/<name>`; a name may hold more slashes. */
+/** Validates `spec`, which has the form `model:<provider>/<name>`, and applies the defaults. The name may contain slashes. */
 export function chooseModel(
   agent: string,
   spec: string,
@@ -109,7 +112,7 @@ export function chooseModel(
     url = URL.parse(wish.baseUrl);
     if (url === null || !['http:', 'https:'].includes(url.protocol))
       return unknown(`"${wish.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
-    // The address is printed and kept in the ledger.
+    // The URL is printed and stored in the ledger, so it must not contain credentials.
     if (url.username !== '' || url.password !== '' || url.search !== '')
       return unknown(
         'its endpoint URL must contain only a host and a path',
@@ -127,7 +130,7 @@ export function chooseModel(
 
   const keyFrom = wish.apiKeyEnv ?? USUAL_KEYS[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
   const hasKey = (from.env[keyFrom] ?? '') !== '';
-  // An endpoint of one's own often wants none; whoever names a variable wants it used.
+  // Self-hosted endpoints often need no key, but a variable that the user named explicitly must be set.
   if (!hasKey && (provider !== COMPATIBLE || wish.apiKeyEnv !== null))
     return missing(
       `its key is missing: ${keyFrom} is not set`,
@@ -150,10 +153,11 @@ export function chooseModel(
 
 export function contextOf({ context = {} }: Pick<Model, 'context'>): ContextSettings {
   const { share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache, window = CONTEXT.window } = context;
-  // At about four characters a token, the map takes at most a quarter of the window.
+  // At about four characters per token, this caps the default map at a quarter of the window.
   return { map: context.map ?? Math.min(CONTEXT.map, window), share, prune, cache, window };
 }
 
+/** Encodes a model configuration as the `argv` of an agent spec. */
 export function argvOf(model: Model): string[] {
   return [
     'model',
@@ -171,7 +175,7 @@ export function argvOf(model: Model): string[] {
   ];
 }
 
-/** The other way round; null when these are not the words of `argvOf`. */
+/** The inverse of `argvOf`. Returns null if `argv` does not describe a model. */
 export function modelOf(argv: readonly string[]): Model | null {
   const [, provider, name] = /^([a-z0-9-]+)\/(.+)$/.exec(argv[1] ?? '') ?? [];
   if (argv[0] !== 'model' || provider === undefined || name === undefined) return null;
@@ -198,7 +202,7 @@ export function modelOf(argv: readonly string[]): Model | null {
   };
 }
 
-/** One line for the plan, said before anything is paid; null for what is no model. */
+/** Describes a model agent in one line for the plan, which is shown before any money is spent. Returns null for other agents. */
 export function modelNote(agent: work.AgentSpec): string | null {
   const model = agent.kind === 'model' ? modelOf(agent.argv) : null;
   if (model === null) return null;
@@ -219,19 +223,19 @@ export function packageOf(provider: string): string {
   return `@ai-sdk/${provider}`;
 }
 
-/** Beside Skein first, then in the user's project. */
+/** Resolves a package from Skein's installation, or else from the user's project. */
 export function findPackage(name: string, project: string): { readonly path: string; readonly version: string } | null {
   for (const place of placesOf(project)) {
     try {
       return { path: createRequire(place).resolve(name), version: versionAt(name, place) };
     } catch {
-      // not here
+      // Try the next location.
     }
   }
   return null;
 }
 
-/** Also of a package that only `import` can load. */
+/** Whether a package is installed. Unlike `findPackage`, this also detects ESM-only packages. */
 export function isInstalled(name: string, project: string): boolean {
   return placesOf(project).some((place) => {
     try {
@@ -248,15 +252,15 @@ function versionAt(name: string, place: string): string {
   return (JSON.parse(readFileSync(findPackageJSON(name, place)!, 'utf8')) as { version: string }).version;
 }
 
-// The entry has this file's own extension: `.ts` in source, `.js` published.
+// Path of the model agent program. It has the same extension as this file: `.ts` in source and `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
-/** The program that is this agent. */
+/** Returns the command line that starts the model agent program. */
 export function programOf(argv: readonly string[]): string[] {
   return [process.execPath, entry, ...argv.slice(1)];
 }
 
-/** What the program reads of Skein's own installation: a sandbox hides what lies in /tmp. */
+/** Returns the paths of Skein's installation. The sandbox must expose them explicitly, because it hides /tmp. */
 export function readableOf(): string[] {
   const root = join(dirname(entry), '../../../../../..');
   const above = dirname(root);
