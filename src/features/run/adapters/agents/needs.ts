@@ -1,14 +1,14 @@
-/** What the activity `work.agent` is given by whoever assembles it. */
+/** The dependencies injected into the `work.agent` activity, which runs one agent process on one task (see activity.ts). */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/control/server.ts';
 import type { Metered } from './meter.ts';
 
 export interface LoopDetector {
-  /** True when the trajectory repeats and the agent should be stopped. */
+  /** Consumes one line of agent output. Returns true if the agent is repeating itself and should be stopped. */
   feed(line: string): boolean;
 }
 
-/** What a model agent is told about the repository, around its task. */
+/** Repository context that is placed around the task in a model agent's prompt. */
 export interface Briefing {
   /** Precedes the task, and is the same for every task of a run. */
   readonly prefix: string;
@@ -16,23 +16,26 @@ export interface Briefing {
   readonly delta: string;
 }
 
-/** Takes an attempt's request to the memory of its run. Never rejects. */
+/** Sends an attempt's request to the run's memory service. Never rejects. */
 export type AskMemory = (payload: work.AgentPayload, request: ControlRequest) => Promise<ControlAnswer>;
 
 export interface AgentNeeds {
-  /** The withheld environment of a child with its own temporary directory, and with the named variables given back. */
+  /**
+   * Builds a child process's restricted environment, with `temp` as its temporary directory and the `passEnv` variables passed
+   * through.
+   */
   readonly environment: (passEnv: readonly string[], temp: string) => Promise<Readonly<Record<string, string>>>;
-  /** Where probes of the run leave what its agents may read. */
+  /** Returns the directory where the run's goal probes leave files for its agents to read. */
   readonly shared?: (run: string) => string;
   readonly loop: () => LoopDetector;
-  /** The whole message for a model; default: the task of a run, whose change is taken from the files. */
+  /** Overrides the full prompt. The default asks the agent to do the task and leave its change in the files. */
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;
   readonly briefing?: (payload: work.AgentPayload) => Promise<Briefing>;
   readonly memory?: AskMemory | undefined;
-  /** Watches what the attempt uses; without it nothing does. */
+  /** Starts metering an attempt. If absent, usage limits are not monitored. */
   readonly meter?: (task: string, agent: string, budget: number | null) => Metered;
   /** Records what the attempt has used so far. */
   readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
-  /** Notes the user's refs, config, hooks and stash; the function it gives back names what changed since. */
+  /** Snapshots the user's refs, config, hooks and stash. The returned function lists what has changed since. */
   readonly watch: (repository: string) => Promise<() => Promise<string[]>>;
 }

@@ -1,15 +1,15 @@
 /**
- * Decides whether the error that ended an agent was a refusal by its model provider. The input is always an error event of the agent's
- * program, never text that a tool, the model or the task produced.
+ * Classifies the error that ended an agent as a refusal by its model provider (login, quota or rate limit), or as none of these.
+ * The input is always an error event of the agent program, never text produced by a tool, the model or the task.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
-/** The error with which an agent's program says it ended. */
+/** The fatal error that an agent program reported. */
 export interface AgentError {
   readonly message: string;
-  /** HTTP status of the provider's answer. */
+  /** HTTP status of the provider's response. */
   readonly status?: number | null;
-  /** Set where the program classifies the error itself. */
+  /** Set if the program classified the error itself. */
   readonly kind?: work.ProviderRefusal['kind'] | null;
   readonly retryAfterMs?: number | null;
   /** True for an error of the program itself, such as a limit on steps, which may quote the model. */
@@ -17,9 +17,11 @@ export interface AgentError {
 }
 
 const MESSAGE_MAX = 400;
-const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is an exhausted quota, whatever the provider calls it
+const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is treated as an exhausted quota, whatever the provider calls it
 
-/** Providers send these with status 400 too. Other 400 answers may quote the request, so their words count for nothing. */
+/**
+ * These two errors can also arrive with status 400. The text of other 400 responses is ignored, because it may quote the request.
+ */
 const BAD_KEY = /API key (?:not valid|expired)|API_KEY_INVALID|incorrect API key/i;
 const NO_CREDIT =
   /credit balance is too low|credit_balance_exhausted|no credits remaining|reached your specified (?:workspace )?API usage limits/i;
@@ -28,7 +30,7 @@ const LOGIN =
   /invalid (?:x-)?api.?key|API key is missing|not logged in|(?:log|sign) ?in again|unauthori[sz]ed|unauthenticated|authentication (?:failed|required|error)|token (?:has |is |was )?(?:expired|invalid|revoked)|invalid_grant|missing environment variable|could not load .{0,30}credentials/i;
 const LONG_QUOTA =
   /insufficient[_ ](?:quota|credits?|funds|balance)|(?<!not your )usage[_ ]limit|hit your .{0,30}limit|(?:daily|weekly|monthly) (?:quota|limit)|per.?day|spend(?:ing)? (?:limit|cap)|out of (?:credits|extra usage)/i;
-/** Google uses these words for limits per minute too, and then names a delay. */
+/** Google also uses this wording for per-minute limits, but then includes a retry delay. */
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
 
@@ -42,7 +44,7 @@ export function refusalOf(error: AgentError): work.ProviderRefusal | null {
 
 export function oneLine(message: string): string {
   const line = message.replaceAll(/\s+/g, ' ').trim();
-  // The round trip replaces half a surrogate pair, which a record cannot hold.
+  // The UTF-8 round trip replaces a split surrogate pair, which a record cannot store.
   return Buffer.from(line.length <= MESSAGE_MAX ? line : `${line.slice(0, MESSAGE_MAX - 1)}…`).toString();
 }
 
@@ -63,7 +65,7 @@ function kindOf(
   return LOGIN.test(message) ? 'login' : null;
 }
 
-/** "unexpected status 401", "last status: 429", or the provider's JSON body. */
+/** Extracts an HTTP status from text such as "unexpected status 401", "last status: 429" or the provider's JSON body. */
 function statusIn(message: string): number | null {
   const found = /\b(?:status|code)"?:? ?([45]\d\d)\b/i.exec(message);
   return found !== null ? Number(found[1]) : message.includes('"invalid_request_error"') ? 400 : null;
@@ -71,7 +73,7 @@ function statusIn(message: string): number | null {
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
-/** "try again in 1.5s", "retry in 20 seconds", "reset after 2h10m". */
+/** Extracts a delay in milliseconds from text such as "try again in 1.5s", "retry in 20 seconds" or "reset after 2h10m". */
 function delayIn(message: string): number | null {
   const delay = /(?:try again in|retry in|retry after|reset after) ((?:\d{1,6}(?:\.\d{1,12})? ?(?:ms|s|m|h)){1,3})/i.exec(
     message,

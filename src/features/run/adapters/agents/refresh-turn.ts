@@ -1,6 +1,7 @@
 /**
- * Lets one agent refresh an expired login before the others start. Agents that start together would all redeem the same single-use
- * refresh token: Codex and OpenCode have no lock against that. The turn is a directory in the user's cache, so it holds across runs.
+ * A lock that lets one agent refresh an expired login before the others start. Agents that start together would otherwise all
+ * redeem the same single-use refresh token, and Codex and OpenCode do not guard against that. The lock is a directory in the
+ * user's cache, so it also works across runs.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
@@ -11,22 +12,29 @@ import { entryAt } from '../../../../runtime/embedded/paths.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 
 export interface RefreshTurn {
-  /** The directory that exists while the turn lasts. */
+  /** The lock directory. */
   readonly path: string;
-  /** Resolves when the login was refreshed or the turn was ended. */
+  /** Resolves when the lock is released, whether or not the login was refreshed. */
   readonly over: Promise<void>;
-  /** `isUnused`: the agent works without refreshing, on an API key or another account, so the others need no turn. */
+  /**
+   * Releases the lock. Pass `isUnused` if the agent worked without refreshing (on an API key or another account), so that other
+   * agents need not wait for these tokens.
+   */
   end(isUnused: boolean): void;
 }
 
 const POLL_MS = 100;
 const TURN_MS_MAX = 60_000; // a program refreshes within seconds of its start
-const STALE_MS = 10_000; // the holder touches the directory at every poll
+const STALE_MS = 10_000; // the holder updates the directory's mtime on every poll
 const STOP_DELAY_MS_MAX = 5_000;
 
+/** Expired tokens that an agent ran without refreshing. This process takes no further locks for them. */
 const unused = new Set<string>();
 
-/** Waits while another agent has the turn. Null when no login in `files` is due, or no longer is, or `signal` was aborted. */
+/**
+ * Acquires the lock, waiting while another agent has it. Returns null if no login in `files` needs a refresh (any more), or if
+ * `signal` is aborted.
+ */
 export async function takeRefreshTurn(
   files: readonly string[],
   signal: AbortSignal,
@@ -42,7 +50,10 @@ export async function takeRefreshTurn(
   return null;
 }
 
-/** Delays a request to stop until the turn is over: a program that ends between redeeming a token and saving the new one loses both. */
+/**
+ * Returns a signal that delays the abort until the lock is released, for at most `STOP_DELAY_MS_MAX`. A program that is killed
+ * between redeeming a token and saving the new one loses both.
+ */
 export function afterRefresh(signal: AbortSignal, turn: RefreshTurn | null): AbortSignal {
   if (turn === null || signal.aborted) return signal;
   const delayed = new AbortController();
@@ -83,7 +94,7 @@ function dueIn(file: string): string[] {
   try {
     return dueTokens(parseEntries(readFileSync(file, 'utf8')) ?? {}, Date.now());
   } catch {
-    return []; // not logged in this way
+    return []; // the file is missing or unreadable, so there is no such login
   }
 }
 

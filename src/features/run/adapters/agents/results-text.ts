@@ -1,4 +1,4 @@
-/** The results of landed tasks as text, for a prompt or a person. Pure. */
+/** Formats the results of landed tasks, for the prompt of a dependent task or for display. Does no I/O. */
 import type { work } from '../../../../core/contracts/index.ts';
 
 const RESULTS_BYTES_MAX = 24 * 1024;
@@ -6,7 +6,10 @@ const HEADING = 'The tasks that this one depends on have landed, and their chang
 const NOTE_BYTES = 100;
 const STATUS = { green: 'passed', red: 'still fails', 'timed-out': 'timed out', unavailable: 'could not run' } as const;
 
-/** At most `bytes` long, where that is enough for the heading and for saying how many results are left out. */
+/**
+ * Formats the results in at most `bytes` bytes. The heading and the count of omitted results are included even if they do not
+ * fit.
+ */
 export function resultsText({ results, resultsOmitted }: work.Dependencies, bytes: number): string {
   const parts = [HEADING];
   let left = Math.min(bytes, RESULTS_BYTES_MAX) - HEADING.length - NOTE_BYTES;
@@ -35,7 +38,7 @@ export function resultLines(result: work.TaskResult): string[] {
   ].map((line) => line.replaceAll(/\p{Cc}/gu, ' '));
 }
 
-/** Each file, followed by its changed signatures. */
+/** Lists each changed file, followed by its changed signatures. */
 export function changeLines({ files, filesOmitted, signatures, signaturesOmitted }: work.LandedChange): string[] {
   return [
     ...files.flatMap(({ path, status }) => [
@@ -47,7 +50,7 @@ export function changeLines({ files, filesOmitted, signatures, signaturesOmitted
   ];
 }
 
-/** A file's name cannot start a line of its own. */
+/** Quotes a path that contains control characters, so that a file name cannot inject a line. */
 export function quotedPath(path: string): string {
   return /\p{Cc}/u.test(path) ? JSON.stringify(path) : path;
 }

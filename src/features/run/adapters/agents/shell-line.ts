@@ -1,6 +1,6 @@
 /**
- * Replaces the placeholders in a user's shell line by quoted expansions of environment variables. No value is ever part of the text
- * that a shell parses. Where a word is itself a script (`bash -c '...'`, `eval ...`), the expansion is left to that inner shell.
+ * Replaces the placeholders in a user's shell command with quoted expansions of environment variables, so a shell never parses
+ * the values as code. If an argument is itself a script (`bash -c '...'`, `eval ...`), the inner shell performs the expansion.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { nearest } from '../../../../core/kernel/options.ts';
@@ -8,12 +8,13 @@ import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
 
 const NAMES = ['task', 'files', 'failure', 'workspace', 'session', 'prompt', 'scratch', 'usd'];
 export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g');
-/** Values that someone other than Skein wrote. */
+/** Placeholders whose values Skein does not control. */
 const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
 
 /**
- * `./fix.sh {task}` becomes `./fix.sh "${SKEIN_TASK}"`. `dashed` names the values that start with a dash. Where one of them starts an
- * argument and no `--` precedes it, it gets a leading space (`./` for files), so that the program cannot take it for an option.
+ * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `dashed` names the values that start with a dash. If one of them
+ * starts an argument and no `--` precedes it, it gets a leading space (`./` for files) so that the program cannot mistake it for
+ * an option.
  */
 export function shellLine(line: string, dashed: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
@@ -22,15 +23,18 @@ export function shellLine(line: string, dashed: ReadonlySet<string> = new Set())
   return rewritten;
 }
 
-/** A placeholder that would become part of a program's source code, where no quoting can keep it text; null if there is none. */
+/**
+ * Finds a placeholder that would become part of a program's source code, where quoting cannot make it safe. Returns null if there
+ * is none.
+ */
 export function placeholderInCode(line: string): { readonly placeholder: string; readonly program: string } | null {
   const found = rewrite(atomsOf(line), new Set(), false).find(({ runBy }) => runBy !== null);
   return found === undefined ? null : { placeholder: found.atom.text, program: found.runBy! };
 }
 
 /**
- * A note for each `{word}` in an agent's shell line that is not a placeholder. It is no error, because the program may give it a
- * meaning. Within a longer text in single quotes, such as an awk or jq program, only a near miss counts.
+ * Returns a warning for each `{word}` in an agent's shell command that is not a placeholder. It is not an error, because the
+ * program may interpret it. Inside longer single-quoted text, such as an awk or jq program, only likely typos are reported.
  */
 export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
   if (kind !== 'shell') return [];
@@ -56,9 +60,9 @@ interface Atom {
   readonly text: string;
   /** Position in the user's line. */
   readonly index: number;
-  /** The quote that it stands in, for the shell that is being parsed. */
+  /** The enclosing quote character, as seen by the shell that is being parsed. */
   readonly quote: Quote;
-  /** Encodes text so that the enclosing shells hand it to this one unchanged. */
+  /** Escapes text so that it passes through the outer shells unchanged. */
   readonly encode: (text: string) => string;
 }
 
@@ -78,7 +82,7 @@ interface Replacement {
 }
 
 const SHELL = /(?:^|[/`])(?:(?:a|ba|da|k|mk|z)?sh|\$\{?SHELL\}?)$/;
-/** These take a script with `-c`, also after other operands. */
+/** Programs that accept a script with `-c`, even after other operands. */
 const SHELL_STARTER = /(?:^|\/)(?:su|runuser|sg|flock|script|nix-shell|npx)$/;
 const SCRIPT_FLAG = /^(?:-[a-zA-Z]*c[a-zA-Z]*|--command|--run)$/;
 const INTERPRETER = /(?:^|\/)(?:python[\d.]*|node|bun|deno|perl|ruby|php|lua|fish|t?csh|pwsh)$/;
@@ -104,13 +108,14 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
       const expand = (atom: Atom, runBy: string | null): Replacement => {
         const name = nameOf(atom)!;
         const looksLikeOption = atom === word[0] && dashed.has(name) && !before.includes('--');
-        // An inner shell in a container or under sudo may not have the variable: that must fail, not give an empty task.
+        // In an inner shell, use `${VAR?}`. The variable may be unset in a container or under sudo, which must fail rather than
+        // pass an empty task.
         const variable = `${looksLikeOption ? (name === 'files' ? './' : ' ') : ''}\${SKEIN_${name.toUpperCase()}${isNested ? '?' : ''}}`;
         const text = atom.quote === '' ? `"${variable}"` : atom.quote === '"' ? variable : `'"${variable}"'`;
         return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
       };
       const placeholders = word.filter((atom) => nameOf(atom) !== null);
-      // `sh -c {task}` and `eval {task}` ask for exactly that: tasks that are commands.
+      // `sh -c {task}` and `eval {task}` deliberately run the task text as a command.
       const isWholeScript = word.length === 1 && !(before.includes('eval') && words.length > 2);
       if (!isWholeScript && isShellScript(before)) {
         const trusted = placeholders.filter((atom) => !isUntrusted(atom));
@@ -163,7 +168,7 @@ function parse(atoms: readonly Atom[]): Command[] {
   return commands;
 }
 
-/** `text` as it has to be written at a place inside `quote`. */
+/** Escapes `text` for use at a position inside `quote`. */
 function literal(text: string, quote: Quote): string {
   if (quote === '"') return text.replaceAll(/[\\$`"]/g, '\\$&');
   return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
@@ -187,7 +192,9 @@ function interpreterOf(before: readonly string[]): string | null {
     : null;
 }
 
-/** A shell or an interpreter that gets its code from a pipe or a here-document. */
+/**
+ * Returns the command's program if it is a shell or interpreter that reads its code from a pipe or a here-document, else null.
+ */
 function programReadingCode({ words, isPiped }: Command): string | null {
   const texts = words.map(textOf);
   const redirect = texts.findIndex((word) => word.startsWith('<<'));
@@ -197,7 +204,7 @@ function programReadingCode({ words, isPiped }: Command): string | null {
   return optionsAfter(own, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
 }
 
-/** The words after the last one that names `program`, if all of them are options; otherwise null. */
+/** Returns the words after the last one that matches `program`, or null unless all of them are options. */
 function optionsAfter(words: readonly string[], program: RegExp): readonly string[] | null {
   const at = words.findLastIndex((word) => program.test(word));
   const rest = words.slice(at + 1);

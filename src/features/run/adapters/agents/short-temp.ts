@@ -1,12 +1,15 @@
-/** An agent's TMPDIR. Tools create Unix sockets there, and a socket's path ends at 103 bytes on macOS and 107 on Linux. */
+/**
+ * Chooses a short path for an agent's TMPDIR. Tools create Unix sockets there, and socket paths are limited to 103 bytes on macOS
+ * and 107 on Linux.
+ */
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const PARENT_BYTES_MAX = 40; // leaves as much for the names that tools add
+const PARENT_BYTES_MAX = 40; // leaves at least 40 bytes for the names that tools append
 
-/** The same for the same workspace, so that an attempt removes what a crashed one left. */
+/** The path depends only on the user and the workspace, so an attempt can clean up after a crashed one. */
 export function shortTemp(workspace: string): string {
   const usual = realpathSync.native(tmpdir());
   const parent = Buffer.byteLength(usual) <= PARENT_BYTES_MAX ? usual : realpathSync.native('/tmp');

@@ -1,10 +1,10 @@
 /**
- * One attempt of a model at a task: question, answer, tools, again, until it calls no tool any more or a bound ends it. Owns the
- * bounds and the retries; reaches model, clock and output only through what it is given. It never says that a task is done: it says
- * that the model stopped, and the checks decide.
+ * The tool-calling loop of Skein's built-in model agent. It sends a request, runs the tool calls in the response, and repeats
+ * until the model calls no tool or a limit is reached. It owns the limits and retries. The model, clock and output are injected.
+ * A successful result means only that the model stopped; the checks decide whether the task is done.
  *
- *   ask ──▶ answer with calls ──▶ run them ──▶ ask …            no calls ──▶ ended
- *    └─ 429, 5xx, silence, broken stream: wait (Retry-After, else jitter) and ask again, a bounded number of times
+ *   request ──▶ response with calls ──▶ run them ──▶ request …        no calls ──▶ ended
+ *    └─ 429, 5xx, idle timeout, broken stream: wait (Retry-After, else jitter) and retry a bounded number of times
  */
 import { fullJitter } from '../../../../../core/structures/index.ts';
 import { type AgentError, refusalOf } from '../provider-errors.ts';
@@ -17,12 +17,12 @@ import type { Tool } from './tools.ts';
 export interface Bounds {
   readonly stepsMax: number;
   readonly tokensMax: number;
-  /** Micro-USD that this attempt may cost; null = no cap. */
+  /** The attempt's cost limit in micro-USD, or null for no limit. */
   readonly budget: number | null;
   readonly price: TokenPrice | null;
-  /** Silence after which a stream counts as hanging. */
+  /** A stream that sends nothing for this long has timed out. */
   readonly idleMs: number;
-  /** Of `now`. */
+  /** When the attempt must end, on the clock of the injected `now`. */
   readonly deadline: number;
   /** Whether superseded, failed and unused results are dropped. */
   readonly prunes?: boolean;
@@ -30,7 +30,7 @@ export interface Bounds {
   readonly window?: number;
 }
 
-/** A line of its output; `usage.ts` reads them. */
+/** One line of the agent's output, as parsed by `../usage.ts`. */
 export type Said =
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'tool'; readonly tool: string; readonly input: string; readonly ok: boolean }
@@ -39,7 +39,9 @@ export type Said =
   | ({ readonly type: 'usage' } & Spent)
   | ({ readonly type: 'end' } & Ended & EndDetails);
 
-/** `status` where the endpoint refused; `isOwn` for every other failure, whose text may quote the model. */
+/**
+ * `status` is set if the endpoint rejected the request. Every other failure sets `isOwn`, because its text may quote the model.
+ */
 type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
 
 export interface World {
@@ -56,14 +58,16 @@ export interface Ended {
   readonly why: string;
 }
 
-const TRIES_MAX = 5; // of one question: an endpoint that fails five times in a row is down
+const TRIES_MAX = 5; // per request; an endpoint that fails five times in a row is considered down
 const WAIT_BASE_MS = 1_000;
 const WAIT_CAP_MS = 30_000;
-const WRONG_MAX = 5; // steps in a row with nothing but calls that cannot be run
-const SAME_MAX = 4; // the same calls in a row: a file that did not change says the same again
+const WRONG_MAX = 5; // consecutive steps that contain only invalid tool calls
+const SAME_MAX = 4; // consecutive steps with identical calls, which would only return the same results
 const INPUT_SHOWN_MAX = 2_000;
 const CHARS_PER_TOKEN = 4;
-/** How OpenAI, vLLM, Anthropic, Google, llama.cpp and gateways refuse a request for its size; OpenAI also does with a 429. */
+/**
+ * Matches the "request too large" errors of OpenAI, vLLM, Anthropic, Google, llama.cpp and gateways. OpenAI may use status 429.
+ */
 const TOO_LONG =
   /context[_ ](?:length|window|size)|prompt is too long|input is too long|maximum number of tokens|maximum model length|request too large/i;
 
@@ -71,7 +75,10 @@ const INSTRUCTIONS =
   'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
-/** `prefix` follows the instructions. It is the same for every task of a run, so that a server reads it once. */
+/**
+ * Runs the loop for one attempt. `prefix` follows the instructions and is the same for all tasks of a run, so the server can
+ * cache it.
+ */
 export async function converse(prompt: string, bounds: Bounds, world: World, prefix = ''): Promise<Ended> {
   let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
   const exchanges: Exchange[] = [];
@@ -84,10 +91,13 @@ export async function converse(prompt: string, bounds: Bounds, world: World, pre
   };
   let charsMax =
     bounds.window === undefined ? undefined : Math.max(bounds.window, bounds.window * CHARS_PER_TOKEN - instructions.length);
-  /** Drops old results, and else the map. False when nothing is left to drop. */
+  /**
+   * Shortens a rejected request. Drops old tool results first, then `prefix` (the repository map), then the latest results.
+   * Returns false if nothing is left to drop.
+   */
   const shorten = (): boolean => {
     const rejected = historyChars(messages);
-    // The latest results have not been read yet, so the map goes before them.
+    // Set aside the latest results, which the model has not seen yet, so that they are dropped last.
     const latest = messages.splice(
       Math.max(
         1,
@@ -144,7 +154,7 @@ function isTooLong(answer: Answer): boolean {
   return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
 }
 
-/** Asks until there is an answer, at most so often and for so long. */
+/** Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. */
 async function persist(
   question: Pick<Question, 'instructions' | 'messages' | 'signal'>,
   bounds: Bounds,
@@ -171,7 +181,7 @@ async function persist(
   }
 }
 
-/** Runs the calls in order; gives back what was wrong with those that could not be run. */
+/** Runs the tool calls in order and appends their results to `messages`. Returns the errors of the calls that were invalid. */
 async function perform(
   calls: readonly Call[],
   messages: ModelMessage[],
@@ -179,7 +189,7 @@ async function perform(
   record: (exchange: Omit<Exchange, 'step'>) => void,
 ): Promise<string[]> {
   const problems: string[] = [];
-  // The SDK has answered those that it could not read.
+  // The SDK has already added an error result for each call that it could not parse.
   const answered = new Set(
     messages
       .slice(messages.findLastIndex(({ role }) => role === 'assistant'))

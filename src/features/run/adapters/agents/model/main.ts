@@ -1,7 +1,8 @@
 /**
- * The program that is a model agent: started by the runtime in the attempt's clone like any agent, so that sandbox, limits and ledger
- * hold. Its choice is in its arguments; prompt, key and bounds come on stdin, because an environment can be read by every child and by
- * everybody who lists processes. Prints NDJSON without the key; exits 0 when the model stopped by itself, else 1 with a line on stderr.
+ * Entry point of Skein's built-in model agent. The runtime starts it in the attempt's clone like any other agent, so the sandbox,
+ * limits and ledger apply. The model configuration is in the arguments. The prompt, API key and limits arrive on stdin, because
+ * child processes and process listings can expose the environment. It prints NDJSON with the key redacted. It exits with 0 if the
+ * model finished on its own, and otherwise with 1 and a message on stderr.
  */
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -11,29 +12,29 @@ import { connectModel, wordsOf } from './provider.ts';
 import { proxyFetch } from './proxy-fetch.ts';
 import { toolsOf } from './tools.ts';
 
-/** What stands on stdin, as JSON. */
+/** The job that the program reads from stdin, as JSON. */
 export interface ModelJob {
   readonly prompt: string;
-  /** What every task of the run is told before its prompt. */
+  /** Text shared by all tasks of the run, placed before the prompt. */
   readonly prefix: string;
-  /** '' = none. */
+  /** The API key, or '' if there is none. */
   readonly key: string;
-  /** Micro-USD; null = no cap. */
+  /** Cost limit in micro-USD, or null for no limit. */
   readonly budget: number | null;
-  /** For the whole attempt. */
+  /** Time limit for the whole attempt. */
   readonly timeoutMs: number;
-  /** The task's own checks, where a sandbox holds them; else none. */
+  /** The task's own check commands. Empty unless the full sandbox confines them. */
   readonly checks: readonly string[];
   readonly offersCheck: boolean;
   /** Sent with every request to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** The user's repository: where the SDK is looked for when it does not lie beside Skein. */
+  /** The user's repository, where the AI SDK is resolved if it is not installed beside Skein. */
   readonly project: string;
 }
 
-const IDLE_MS = 120_000; // thinking models are silent for a minute before their first word
-const GRACE_MS = 2_000; // to say why it ends, before the runtime ends it
-const KEY_LENGTH_MIN = 8; // shorter ones would turn up by chance
+const IDLE_MS = 120_000; // reasoning models can take a minute to send their first token
+const GRACE_MS = 2_000; // time to report the timeout before the runtime kills the process
+const KEY_LENGTH_MIN = 8; // a shorter key is not redacted, because it could match ordinary text
 
 const job = JSON.parse(await text(process.stdin)) as ModelJob;
 const withoutKey = (line: string): string =>
@@ -42,12 +43,13 @@ const withoutKey = (line: string): string =>
     : line.replaceAll(job.key, '[key]').replaceAll(JSON.stringify(job.key).slice(1, -1), '[key]');
 const say = (said: Said): void => void process.stdout.write(`${withoutKey(JSON.stringify(said))}\n`);
 
-// Read by the SDK: its warnings are for the developer of a program, not for its output.
+// Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
 if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFlags.has('--use-env-proxy'))
   globalThis.fetch = proxyFetch(process.env, fetch);
 
+/** Runs the attempt. Returns an error message, or '' on success. */
 async function attempt(): Promise<string> {
   const model = modelOf(['model', ...process.argv.slice(2)]);
   if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
@@ -77,5 +79,5 @@ async function attempt(): Promise<string> {
 
 const problem = await attempt().catch((error: unknown) => wordsOf(error));
 if (problem !== '') process.stderr.write(`${withoutKey(problem)}\n`);
-// A stream left open or a check still running must not keep it; what was printed is out before it goes.
+// Flush stdout and exit explicitly, so that an open stream or a running check cannot keep the process alive.
 process.stdout.write('', () => process.exit(problem === '' ? 0 : 1));

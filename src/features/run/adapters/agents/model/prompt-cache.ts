@@ -1,6 +1,6 @@
 /**
- * Asks a provider to cache the prompt, in that provider's own way. Strict servers reject fields that they do not know, so a field is
- * sent only where the provider, the model's name or the user says that it is understood. Pure.
+ * Adds provider-specific prompt caching fields to a model request. Strict servers reject unknown fields, so a field is sent only
+ * if the provider, the model name or the user's setting indicates support. Does no I/O.
  */
 import { createHash } from 'node:crypto';
 import type { ModelMessage, SystemModelMessage } from 'ai';
@@ -29,7 +29,7 @@ export function cacheHintsOf(model: Model): CacheHints {
   return provider === COMPATIBLE && /claude|anthropic/i.test(name) ? 'anthropic' : 'none';
 }
 
-/** For a provider with a package of its own. `openai-compatible` uses `withCacheFields`. */
+/** Adds caching options for a provider that has its own SDK package. `openai-compatible` uses `withCacheFields` instead. */
 export function withCacheOptions(hints: CacheHints, model: Model, instructions: string, messages: ModelMessage[]): Prompt {
   const system = (providerOptions: ProviderOptions): SystemModelMessage => ({
     role: 'system',
@@ -46,7 +46,7 @@ export function withCacheOptions(hints: CacheHints, model: Model, instructions: 
     };
   }
   if (hints !== 'anthropic') return { instructions, messages };
-  // One breakpoint ends what all tasks share, and one the conversation so far.
+  // Set one cache breakpoint after the prefix that all tasks share, and one after the latest message.
   const marked = { anthropic: { cacheControl: EPHEMERAL } };
   return { instructions: system(marked), messages: [...messages.slice(0, -1), { ...messages.at(-1)!, providerOptions: marked }] };
 }
@@ -56,7 +56,7 @@ interface ChatMessage {
   readonly content: unknown;
 }
 
-/** The body of a Chat Completions request with the fields that ask for caching. */
+/** Adds caching fields to the body of a Chat Completions request. */
 export function withCacheFields(hints: CacheHints, body: Record<string, unknown>): Record<string, unknown> {
   const messages = body.messages as readonly ChatMessage[];
   if (hints === 'llama.cpp') return { ...body, cache_prompt: true };
@@ -71,7 +71,9 @@ export function withCacheFields(hints: CacheHints, body: Record<string, unknown>
   return { ...body, messages: marked };
 }
 
-/** Requests with the same key go to the same machine, so it names the shared prefix and not the task. */
+/**
+ * Requests with the same key are routed to the same machine, so the key is derived from the shared prefix rather than the task.
+ */
 function cacheKey(prefix: string): string {
   return `skein-${createHash('sha256').update(prefix).digest('hex').slice(0, 32)}`;
 }

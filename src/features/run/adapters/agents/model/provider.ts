@@ -1,7 +1,7 @@
 /**
- * Loads the AI SDK and one provider, from beside Skein or from the user's project, and makes of them one question at a time: a streamed
- * answer of the model with the tool calls it asks for. Runs no tool, and repeats a request only to leave out caching fields that
- * the endpoint rejected; every failure is a value that says whether another try makes sense.
+ * Loads the AI SDK and one provider package, from Skein's installation or the user's project, and wraps them in a function that
+ * sends one request and collects the streamed response with its tool calls. It runs no tools, and repeats a request only to omit
+ * caching fields that the endpoint rejected. Failures are returned as values that indicate whether a retry may help.
  */
 import { pathToFileURL } from 'node:url';
 import type { JSONSchema7, LanguageModel, LanguageModelUsage, ModelMessage, streamText as StreamText, ToolSet } from 'ai';
@@ -16,7 +16,7 @@ export interface Call {
   readonly id: string;
   readonly tool: string;
   readonly input: unknown;
-  /** What is wrong with it, where the SDK has already told the model. */
+  /** The validation error that the SDK has already reported to the model, or null if the call is valid. */
   readonly wrong: string | null;
 }
 
@@ -33,21 +33,24 @@ export type Answer =
       readonly ok: true;
       readonly text: string;
       readonly calls: readonly Call[];
-      /** `stop`, `tool-calls`, `length`, `content-filter`. */
+      /** The finish reason: `stop`, `tool-calls`, `length` or `content-filter`. */
       readonly finish: string;
       readonly messages: readonly ModelMessage[];
-      /** Null = not reported. */
+      /** Null if the endpoint reported no usage. */
       readonly tokens: Tokens | null;
     }
   | {
       readonly ok: false;
       readonly what: string;
       readonly retryable: boolean;
-      /** HTTP status, where the endpoint refused. */
+      /** The HTTP status, if the endpoint rejected the request. */
       readonly status?: number;
-      /** What the endpoint asked for. */
+      /** The retry delay that the endpoint requested. */
       readonly retryAfterMs: number | null;
-      /** False where the endpoint refused or was not reached; else it may have cost something that nobody reports. */
+      /**
+       * Whether generation may have started and incurred unreported cost. False if the endpoint rejected the request or was
+       * unreachable.
+       */
       readonly begun: boolean;
     };
 
@@ -55,7 +58,7 @@ export interface Question {
   readonly instructions: string;
   readonly messages: readonly ModelMessage[];
   readonly tools: Readonly<Record<string, Tool>>;
-  /** Without a word for so long it counts as hanging. */
+  /** The request times out if the stream sends nothing for this long. */
   readonly idleMs: number;
   readonly signal: AbortSignal;
 }
@@ -65,7 +68,7 @@ export type Ask = (question: Question) => Promise<Answer>;
 export interface AttemptOptions {
   /** Sent only to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Called when the endpoint has rejected the caching fields and answered without them. */
+  /** Called when the endpoint rejected the caching fields and then accepted the request without them. */
   readonly onRejected: (why: string) => void;
 }
 
@@ -74,10 +77,13 @@ interface Sdk {
   readonly jsonSchema: typeof import('ai').jsonSchema;
 }
 
-const ANSWER_CHARS_MAX = 2_000_000; // of one answer with its arguments: larger than every output limit in use
+const ANSWER_CHARS_MAX = 2_000_000; // per response, including tool arguments; above any current model's output limit
 const DETAIL_MAX = 500;
 
-/** `project` is where packages are looked for that do not lie beside Skein. Only for an `attempt` is the provider asked to cache. */
+/**
+ * Returns a function that sends requests to `model`. Packages not installed beside Skein are resolved from `project`. Prompt
+ * caching is requested only if `attempt` is given.
+ */
 export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<Ask> {
   let hints: CacheHints = attempt === undefined ? 'none' : cacheHintsOf(model);
   const isCompatible = model.provider === COMPATIBLE;
@@ -113,7 +119,7 @@ export async function connectModel(model: Model, key: string, project: string, a
 
 type Factory = (settings: Record<string, unknown>) => (model: string) => LanguageModel;
 
-/** `createOpenAICompatible` of `@ai-sdk/openai-compatible`: the name tells. */
+/** Finds a provider package's factory function by its name, such as `createOpenAICompatible` in `@ai-sdk/openai-compatible`. */
 function factoryOf(module: Record<string, unknown>, provider: string): Factory | null {
   const names = Object.keys(module).filter((name) => /^create[A-Z]/.test(name) && typeof module[name] === 'function');
   const wanted = `create${provider.replaceAll('-', '')}`;
@@ -134,7 +140,7 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question, prompt: P
       model,
       ...prompt,
       tools: toolSet(sdk, question.tools),
-      maxRetries: 0, // ours are spread, bounded by the attempt, and written down
+      maxRetries: 0, // the caller retries, with jitter, a deadline and logging
       abortSignal: AbortSignal.any([idle.signal, question.signal]),
       telemetry: { isEnabled: false },
       onError: ({ error }) => void (failure ??= error),
@@ -167,11 +173,11 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question, prompt: P
     return failureOf(failure ?? error);
   } finally {
     clearTimeout(timer);
-    idle.abort(); // ends a stream that was left in the middle
+    idle.abort(); // closes a stream that was not read to the end
   }
 }
 
-/** Gateways report cache use in fields that the SDK passes on unread. */
+/** Extracts token counts. Gateways report cache usage in raw fields that the SDK does not interpret. */
 function tokensOf({ inputTokens: input, outputTokens: output, inputTokenDetails, raw }: LanguageModelUsage): Tokens | null {
   if (input === undefined || output === undefined) return null;
   const details = raw?.prompt_tokens_details as { readonly cache_write_tokens?: unknown } | null | undefined;
@@ -189,7 +195,7 @@ function toolSet(sdk: Sdk, tools: Readonly<Record<string, Tool>>): ToolSet {
   return Object.fromEntries(
     Object.entries(tools).map(([name, tool]) => [
       name,
-      // Without `execute`: the SDK hands the calls over. Arguments are checked where the tool runs.
+      // Without `execute`, the SDK returns the calls instead of running them. Each tool validates its own arguments.
       { description: tool.says, inputSchema: sdk.jsonSchema(JSON.parse(JSON.stringify(tool.input)) as JSONSchema7) },
     ]),
   );
@@ -215,12 +221,12 @@ const isApiError = (error: unknown): error is ApiError =>
 
 function failureOf(error: unknown): Answer {
   const what = wordsOf(error);
-  // A 200 whose body breaks off or makes no sense is worth another try.
+  // A 200 response with a truncated or malformed body is worth retrying.
   if (!isApiError(error) || error.statusCode === 200)
     return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
   const { statusCode, isRetryable, responseHeaders = {} } = error;
   const answered = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
-  // Gateways often keep the code and replace the message.
+  // Gateways often keep the provider's error code but replace its message.
   const code = /"(credit_balance_exhausted|insufficient_quota|context_length_exceeded)"/.exec(error.responseBody ?? '')?.[1];
   const answer = failed(`${answered}: ${what}${code === undefined ? '' : ` (${code})`}`, {
     retryable: isRetryable === true,

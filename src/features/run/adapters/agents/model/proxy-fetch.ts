@@ -31,7 +31,8 @@ export function proxyFetch(env: Env, direct: typeof fetch): typeof fetch {
         headers: Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)]),
       });
     } catch (cause) {
-      throw signal.aborted ? cause : new TypeError('fetch failed', { cause }); // as the SDK expects of a network error
+      // The shape that the AI SDK expects of a network error.
+      throw signal.aborted ? cause : new TypeError('fetch failed', { cause });
     }
   };
 }
@@ -56,7 +57,7 @@ function authorityOf(url: URL): string {
   return `${url.hostname}:${url.port || (url.protocol === 'https:' ? 443 : 80)}`;
 }
 
-/** RFC 9110, 9.3.6. */
+/** Opens a tunnel through the proxy with HTTP CONNECT (RFC 9110, section 9.3.6). */
 async function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
   const path = authorityOf(url);
   const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString('base64');

@@ -1,12 +1,13 @@
 /**
- * Drops from a conversation what the model no longer needs. Only texts are replaced, each by a note that says why, so every tool call
- * keeps its result. A server caches a prompt up to the first byte that changed, so texts are dropped rarely and many at once. Pure.
+ * Shrinks a model agent's conversation by dropping text that the model no longer needs. Each dropped text is replaced by a note
+ * with the reason, so every tool call still has a result. Servers cache a prompt only up to the first changed byte, so text is
+ * dropped rarely and in large batches. Does no I/O.
  */
 import { posix } from 'node:path';
 import type { ModelMessage } from './provider.ts';
 import { LINES_MAX } from './tools.ts';
 
-/** A tool call that ran, with the position of its result in the conversation. */
+/** A completed tool call. `at` is the index of its result in the conversation. */
 export interface Exchange {
   readonly at: number;
   readonly step: number;
@@ -22,13 +23,14 @@ export interface Pruned {
 
 /** A result expires when no call has named its file for this many steps. */
 export const EXPIRY_STEPS = 12;
-const DROP_CHARS_MIN = 8_000; // less is not worth a cache miss
-const TEXT_CHARS_MIN = 200; // a note is about as long as a shorter text
-const HISTORY_CHARS_MAX = 400_000; // some 100,000 tokens: what the smaller models of today can hold
+const DROP_CHARS_MIN = 8_000; // a smaller saving is not worth a cache miss
+const TEXT_CHARS_MIN = 200; // replacing a shorter text with a note saves almost nothing
+const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window of smaller models
 
 /**
- * Drops dead texts from the earliest position after which at least half of the conversation is dead: what the server must read again
- * is then never more than what every later question saves. Changes `messages` in place; null when nothing was dropped.
+ * Drops obsolete text, starting at the earliest position after which at least half of the conversation is obsolete. The server
+ * then never has to reprocess more than each later request saves. Modifies `messages` in place. Returns null if nothing was
+ * dropped.
  */
 export function prune(messages: ModelMessage[], exchanges: readonly Exchange[], step: number): Pruned | null {
   const reasons = deadMessages(messages, exchanges, step);
@@ -48,14 +50,15 @@ export function prune(messages: ModelMessage[], exchanges: readonly Exchange[], 
   return { messages: count, chars: best.chars };
 }
 
-/** Keeps the conversation within what a model can hold, by dropping the oldest tool results. Applies with and without pruning. */
+/** Keeps the conversation within `charsMax` by dropping the oldest tool results. Applies even when pruning is disabled. */
 export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_CHARS_MAX): Pruned | null {
   const before = historyChars(messages);
   if (before <= charsMax) return null;
   let [size, count] = [before, 0];
   const latest = messages.findLastIndex(({ role }) => role === 'assistant');
   for (const [at, message] of messages.entries()) {
-    // Cut only to the limit, the conversation would miss the cache with every question. Unread results stay if they fit.
+    // Shrink to half the limit, or every later request would trim again and miss the cache. Results that the model has not seen
+    // yet are kept if they fit.
     if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
@@ -69,7 +72,9 @@ export function historyChars(messages: readonly ModelMessage[]): number {
   return messages.reduce((all, message) => all + sizeOf(message), 0);
 }
 
-/** Why each message is no longer needed, by its position. The model has yet to see the results of the last step. */
+/**
+ * Maps the index of each obsolete message to the reason. Results of the last step are exempt, since the model has not seen them.
+ */
 function deadMessages(messages: readonly ModelMessage[], exchanges: readonly Exchange[], step: number): Map<number, string> {
   const reasons = new Map<number, string>();
   const lastCheck = exchanges.findLast(({ tool }) => tool === 'check');
@@ -112,7 +117,10 @@ function linesOf({ input }: Exchange): { readonly from: number; readonly to: num
   return { from, to: Math.min(to, from + LINES_MAX - 1) };
 }
 
-/** The same object when there is nothing to drop. A part with provider options stays: it may be signed, or stored under an id. */
+/**
+ * Replaces a message's long texts with a note. Returns the same object if there are none. Parts with provider options are kept,
+ * because they may be signed or stored under an id.
+ */
 function withoutText(message: ModelMessage, why: string): ModelMessage {
   const note = `[dropped: ${why}]`;
   if (message.role === 'tool') {

@@ -1,4 +1,7 @@
-/** One request to a model. Its types name nothing from the optional package `ai`, so the package's declarations may refer to them. */
+/**
+ * Sends a single request to a model. The types here do not refer to the optional `ai` package, so Skein's published type
+ * declarations can use them.
+ */
 import type { Model } from './choice.ts';
 import { connectModel } from './provider.ts';
 import type { Tool } from './tools.ts';

@@ -1,16 +1,19 @@
-/** The tokens that an attempt's answers reported, and their cost. One answer without a report makes the sum unknown, never smaller. */
+/**
+ * Totals the tokens and cost of a model agent's responses during one attempt. If any response lacks a usage report, the totals
+ * are reported as unknown rather than too low.
+ */
 import type { TokenPrice } from './choice.ts';
 import type { Answer } from './provider.ts';
 
-/** Sums so far; null = unknown. */
+/** Totals so far, or null if unknown. */
 export interface Spent {
   readonly tokens: number | null;
   readonly costMicros: number | null;
-  /** The part of `tokens` that was read from the provider's cache; missing = none was reported. */
+  /** The part of `tokens` that was read from the provider's cache. Absent if none was reported. */
   readonly cachedTokens?: number;
 }
 
-const CACHE_WRITE_FACTOR = 1.25; // of the input price, at the providers that report cache writes
+const CACHE_WRITE_FACTOR = 1.25; // multiple of the input price, for providers that report cache writes
 
 export class Spending {
   readonly #price: TokenPrice | null;
@@ -29,7 +32,7 @@ export class Spending {
     else if (answer.tokens === null) this.#unreported += 1;
     else {
       const { input, output, cacheRead = 0, cacheWrite = 0 } = answer.tokens;
-      // Some gateways count cached tokens beside the input instead of inside it.
+      // Some gateways report cached tokens in addition to the input count instead of as part of it.
       this.#input += cacheRead + cacheWrite > input ? input + cacheRead + cacheWrite : input;
       this.#output += output;
       this.#cacheRead += cacheRead;
@@ -41,7 +44,7 @@ export class Spending {
     return this.#input + this.#output;
   }
 
-  /** Micro-USD, as far as reported and priced. */
+  /** The cost of the reported tokens in micro-USD, or 0 if the model has no price. */
   get known(): number {
     if (this.#price === null) return 0;
     const { input, output, cacheRead = input, cacheWrite = input * CACHE_WRITE_FACTOR } = this.#price;

@@ -1,7 +1,7 @@
 /**
- * What a model may do: list, read, search, edit, write and remove files of one directory, and run the checks that its task names.
- * No path leads out of the directory or into `.git`, through symbolic links neither, and no command is the model's own. Every answer
- * is bounded text; what went wrong is an answer too, so that the model can mend it.
+ * The tools of Skein's built-in model agent: list, read, search, edit, write and remove files in one directory, and run the
+ * task's checks. Paths cannot leave the directory or enter `.git`, even through symbolic links, and the model cannot run commands
+ * of its own. Results are size-limited text. Errors are returned as results so that the model can correct its call.
  */
 import { execFile } from 'node:child_process';
 import { lstatSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -15,6 +15,7 @@ export interface ToolAnswer {
   readonly text: string;
 }
 
+/** A tool that the model can call. `says` is the description shown to the model, and `input` is the schema of its arguments. */
 export interface Tool {
   readonly says: string;
   readonly input: TObject;
@@ -22,9 +23,9 @@ export interface Tool {
 }
 
 export interface Workshop {
-  /** The clone. */
+  /** The root of the attempt's clone. */
   readonly root: string;
-  /** Shell lines of the task; none are offered when they could write elsewhere. */
+  /** The task's check commands. Empty if no sandbox would stop them from writing outside the clone. */
   readonly checks: readonly string[];
   /** Offers the tool `check` also to a task without checks, so that all tasks of a run have the same tools. */
   readonly offersCheck?: boolean;
@@ -32,13 +33,13 @@ export interface Workshop {
   readonly signal: AbortSignal;
 }
 
-const ANSWER_CHARS_MAX = 24_000; // some 6,000 tokens: a few of them fit into every model
+const ANSWER_CHARS_MAX = 24_000; // about 6,000 tokens, so several results fit in any model's context
 export const LINES_MAX = 400;
 const LINE_CHARS_MAX = 500;
 const ENTRIES_MAX = 500;
 const MATCHES_MAX = 100;
-const SEARCHED_MAX = 20_000; // files
-const FILE_BYTES_MAX = 1024 * 1024; // larger ones are data, not source
+const SEARCHED_MAX = 20_000; // files per search
+const FILE_BYTES_MAX = 1024 * 1024; // larger files are assumed to be data rather than source
 const CHECK_MS_MAX = 10 * 60_000;
 const PASSED_OVER = new Set(['.git', 'node_modules']);
 
@@ -180,7 +181,7 @@ function wordsOf(error: NodeJS.ErrnoException): string {
   return error instanceof Refused ? error.message : `it failed: ${error.code ?? error.message}`;
 }
 
-/** The real place of a path, which need not be there yet. */
+/** Resolves `path`, which need not exist yet, through symbolic links. Throws if the result is outside `root` or inside `.git`. */
 function inside(root: string, path: string): string {
   const wanted = resolve(root, path);
   let known = wanted;
@@ -190,7 +191,7 @@ function inside(root: string, path: string): string {
     try {
       real = realpathSync(known);
     } catch {
-      // A link to what is not there would be followed by whoever writes.
+      // A write through a dangling link would create its target, which could be anywhere.
       if (lstatSync(known, { throwIfNoEntry: false })?.isSymbolicLink() === true)
         throw new Refused(`${path} is a broken symbolic link`);
       rest.unshift(basename(known));
@@ -205,7 +206,7 @@ function inside(root: string, path: string): string {
   return place;
 }
 
-/** Calls `visit` for every file in order until it says false; true when it did. Follows no links. */
+/** Calls `visit` for each file in name order until it returns false. Returns true if it stopped early. Does not follow links. */
 function walk(directory: string, visit: (file: string) => boolean): boolean {
   for (const entry of readdirSync(directory, { withFileTypes: true }).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     if (PASSED_OVER.has(entry.name)) continue;

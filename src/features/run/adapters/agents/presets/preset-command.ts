@@ -1,8 +1,11 @@
-/** The command line of a preset: its defaults, the user's flags, which override them, and what depends on the attempt. Pure. */
+/**
+ * Builds the command line of a preset (a known agent program) from its defaults, the user's flags and the options that depend on
+ * the attempt. The user's flags override the defaults. Does no I/O.
+ */
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { Preset, PresetOption } from './preset-table.ts';
 
-/** The `argv` of a spec. */
+/** Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by `presetCommand`. */
 export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
   const defaults = preset.options.filter((option) => option.when === undefined && !isOverridden(option, flags));
   return [...preset.command, ...defaults.flatMap(({ args }) => args), ...flags, ...preset.message];
@@ -14,14 +17,14 @@ export interface Start {
   readonly sandbox: work.RunSpec['sandbox'];
   readonly isResuming: boolean;
   readonly isRepository: boolean;
-  /** What is left to spend; '' = no cap. */
+  /** The remaining budget in USD, or '' for no cap. */
   readonly usd: string;
   /** Existing files that the task claims by name. */
   readonly files: readonly string[];
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** The arguments of one start, with placeholders still in them, and the variables to add. */
+/** Returns the arguments for one launch, with placeholders unexpanded, and the environment variables to add. */
 export function presetCommand(
   preset: Preset,
   agent: Pick<work.AgentSpec, 'argv' | 'resume'>,
@@ -30,7 +33,7 @@ export function presetCommand(
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag } = preset;
-  // The last one counts, so a lower cap of the user's stays in force.
+  // The last occurrence of the flag wins, so add it only if the user has not set a lower cap.
   if (budgetFlag !== undefined && start.usd !== '' && Number(start.usd) > 0 && !(valueOf(budgetFlag, flags) <= Number(start.usd)))
     flags.push(budgetFlag, start.usd);
   if (fileFlag !== undefined) flags.push(...start.files.map((file) => `${fileFlag}=${file}`));
@@ -48,7 +51,7 @@ export function presetCommand(
   };
 }
 
-/** Everything between the subcommand and the message. */
+/** Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. */
 function storedFlags({ command, message, released }: Preset, argv: readonly string[]): string[] {
   const isReleased =
     released !== undefined && !argv.includes(released.lacks) && released.command.every((word, i) => argv[i] === word);
@@ -71,13 +74,13 @@ function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly
       (flag) =>
         flag === name ||
         flag.startsWith(`${name}=`) ||
-        (name.length === 2 && flag.startsWith(name)) || // -sread-only
-        (!name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name), // --config=sandbox_mode=read-only
+        (name.length === 2 && flag.startsWith(name)) || // e.g. -sread-only
+        (!name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name), // e.g. --config=sandbox_mode=read-only
     ),
   );
 }
 
-/** NaN when the flag is not given. */
+/** Returns the numeric value of the flag's last occurrence, or NaN if it is absent. */
 function valueOf(name: string, flags: readonly string[]): number {
   const at = flags.findLastIndex((flag) => flag === name || flag.startsWith(`${name}=`));
   return at < 0 ? Number.NaN : Number(flags[at] === name ? flags[at + 1] : flags[at]!.slice(name.length + 1));

@@ -1,4 +1,7 @@
-/** The agent programs that Skein knows by name. The rows are data (presets.json) and hold names of variables, never a credential. */
+/**
+ * Types and lookups for presets, the agent programs that Skein knows by name. The data is in presets.json, which contains the
+ * names of environment variables but never a credential.
+ */
 import { basename } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { acpPresetName } from '../acp/agent.ts';
@@ -9,72 +12,86 @@ export interface Preset {
   /** The program and its subcommand. */
   readonly command: readonly string[];
   readonly options: readonly PresetOption[];
-  /** The last arguments; `{prompt}` is the whole message. Empty: the message goes to stdin. */
+  /** The final arguments, where `{prompt}` is the full prompt. If empty, the prompt goes to stdin. */
   readonly message: readonly string[];
-  /** In place of `message` for a prompt that is too long for an argument. It is on stdin, and in `{scratch}/prompt.md`. */
+  /** Replaces `message` if the prompt is too long for an argument. The prompt is then on stdin and in `{scratch}/prompt.md`. */
   readonly longMessage?: readonly string[];
-  /** How specs stored by version 0.1.0 begin, and an argument that they never have. That beginning is replaced by today's options. */
+  /**
+   * Recognises specs stored by version 0.1.0: they start with `command` and never contain the argument `lacks`. That prefix is
+   * replaced by the current options.
+   */
   readonly released?: { readonly command: readonly string[]; readonly lacks: string };
-  /** Put before the message when a session is resumed. */
+  /** Arguments inserted before `message` when resuming a session. */
   readonly resume: readonly string[];
-  /** Put before the message otherwise, for a program that is told the id of its new session. */
+  /** Arguments inserted before `message` when not resuming, for a program that accepts an id for its new session. */
   readonly newSession?: readonly string[];
-  /** What it prints when the session is gone; it then starts afresh, because nothing was spent. */
+  /**
+   * Text that the program prints if the session to resume no longer exists. Nothing was spent, so it is restarted with a new one.
+   */
   readonly resumeLost: string;
-  /** Caps its own spending, in USD. */
+  /** The flag that caps the program's spending, in USD. */
   readonly budgetFlag?: string;
-  /** Names a file to edit, for a program that cannot open files itself. */
+  /** The flag that names a file to edit, for a program that cannot open files itself. */
   readonly fileFlag?: string;
-  /** The signal on which it still reports its cost. */
+  /** The stop signal after which the program still reports its cost. */
   readonly stopSignal?: 'SIGINT';
   readonly usage: work.AgentSpec['usage'];
-  /** Glob, relative to its first state folder, of the file where it records tokens while it runs. */
+  /** Glob, relative to the first state folder, of the file where the program logs its token usage while it runs. */
   readonly journal?: string;
-  /** Variables that hold its login. */
+  /** Environment variables that contain credentials. */
   readonly keys: readonly string[];
-  /** Those of `keys` that it uses only for a provider in its own settings, so that they do not show a login. */
+  /** The `keys` that are used only if the program's own settings select that provider. Their presence does not imply a login. */
   readonly providerKeys?: readonly string[];
-  /** Its other variables; a name may end in `*`. */
+  /** Other environment variables to pass on. A name may end in `*`. */
   readonly variables: readonly string[];
-  /** By the variable that selects it: a cloud provider whose credentials the program then needs. */
+  /** Maps an environment variable to the cloud provider that it selects. The program then needs that cloud's credentials. */
   readonly clouds?: Readonly<Record<string, 'aws' | 'google' | 'azure'>>;
   readonly state: readonly StateFolder[];
-  /** On macOS it keeps its login in the keychain. */
+  /** Whether the program stores its login in the macOS keychain. */
   readonly usesKeychain?: boolean;
-  /** Its settings files that the sandbox would hide. */
+  /** Settings files that must be exposed because the sandbox would hide them. */
   readonly readable?: readonly string[];
-  /** An administrator's files that rule out `SKEIN_MCP_CONFIG`. */
+  /** Administrator-managed settings files. If one exists, `SKEIN_MCP_CONFIG` cannot be used. */
   readonly managedSettings?: readonly string[];
-  /** For a program that takes MCP servers only from its settings: a manifest's path in a preserved part of its first state folder. */
+  /**
+   * For a program that reads MCP servers only from its settings: where to put the extension manifest, within a `preserved` entry
+   * of the first state folder.
+   */
   readonly mcpExtension?: string;
-  /** Prefixes of names that it leaves at the top of the tree and that are no part of the work. */
+  /** Name prefixes of files that the program creates for itself at the workspace root. They are not part of the change. */
   readonly litter?: readonly string[];
   readonly install: string;
   readonly credentials: string;
 }
 
-/** A default. It is left out when the command line already has its own flag or one of `unless`. */
+/** A default option. It is omitted if the command line already has the same flag or one listed in `unless`. */
 export interface PresetOption {
-  /** `{scratch}` is a directory outside the tree that lives as long as the attempt. */
+  /** `{scratch}` expands to a directory outside the workspace that exists for the duration of the attempt. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Without it, the option is part of the stored spec. With it, each start decides; `$NAME` means that the variable is set. */
+  /**
+   * A condition evaluated at each launch, where `$NAME` means that the variable is set. An unconditional option is stored in the
+   * spec.
+   */
   readonly when?: 'starting' | 'sandboxed' | 'unsandboxed' | 'resuming' | 'no-repository' | `$${string}`;
   readonly unless?: readonly string[];
-  /** In place of `unless`, for a flag that may be repeated: only these override it. */
+  /** For a repeatable flag, used instead of `unless`: only these arguments override the option. */
   readonly only?: readonly string[];
 }
 
 /** Where the program keeps its login, sessions and settings. It stays writable in the full sandbox. */
 export interface StateFolder {
-  /** The first one that starts with `~`, or with a `$NAME` that is set, applies. */
+  /** Candidate locations. The first that starts with `~`, or with a `$NAME` that is set, is used. */
   readonly paths: readonly string[];
   readonly isFile?: boolean;
-  /** Subfolder that is created in advance, so that it is shared while programs run. */
+  /** A subfolder that is created in advance, so that concurrently running programs share it. */
   readonly sessions?: string;
   /** File that exists after a login. */
   readonly login?: string;
-  /** Entries that the program runs or obeys in the user's next session. Changes to them are discarded; `.` is the whole folder. */
+  /**
+   * Entries that the program would execute or obey in the user's next session, so changes to them are discarded. `.` is the whole
+   * folder.
+   */
   readonly preserved: readonly string[];
 }
 
@@ -84,12 +101,15 @@ export function presetOf(name: string): Preset | undefined {
   return PRESETS.find((row) => row.name === name);
 }
 
-/** The preset whose variables and state folders an agent uses: its own, or that of the program behind an ACP command. */
+/** Returns the preset whose variables and state folders an agent uses: its own, or that of the program in an `acp:` command. */
 export function presetBehind({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   return kind === 'preset' ? presetOf(basename(argv[0]!)) : kind === 'acp' ? presetOf(acpPresetName(argv) ?? '') : undefined;
 }
 
-/** The preset whose program a user's shell line starts, as in `claude -p {prompt}`. It needs its login there too. */
+/**
+ * Returns the preset that a user's shell command starts, as in `claude -p {prompt}`. The program needs its login in that case
+ * too.
+ */
 export function presetStartedBy({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   if (kind !== 'shell') return undefined;
   const commands = (argv[2] ?? '').matchAll(/(?:^|[;&|(\n])\s*(?:(?:exec|env|timeout \S+|\w+=\S*)\s+)*([^\s;&|()]+)/g);

@@ -1,4 +1,7 @@
-/** How a choice on the command line becomes an AgentSpec. Nothing here starts a program. */
+/**
+ * Resolves the user's choice of agent, from the command line or skein.yaml, into an `AgentSpec`. It also detects which presets
+ * (known agent programs) are installed and logged in. It starts no process.
+ */
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
@@ -15,9 +18,12 @@ import { PLACEHOLDER, placeholderInCode } from '../shell-line.ts';
 import { loginFoldersAmong, pathOf, stateFault } from '../state-folders.ts';
 
 export interface AgentWish {
-  /** How the run calls it; several wishes may stand for the same program. */
+  /** The agent's name within the run. Several agents may use the same program. */
   readonly name: string;
-  /** `claude`, `claude --model haiku`, `acp:gemini --acp`, `model:openai/gpt-5`, `recorded:dir`, `sh:./fix.sh {task}` or simply `./fix.sh {task}`. */
+  /**
+   * For example `claude`, `claude --model haiku`, `acp:gemini --acp`, `model:openai/gpt-5`, `recorded:dir`, `sh:./fix.sh {task}`
+   * or just `./fix.sh {task}`.
+   */
   readonly spec: string;
   readonly args: readonly string[];
   readonly passEnv: readonly string[];
@@ -25,7 +31,7 @@ export interface AgentWish {
   readonly attemptPrice: number | null;
   readonly state?: readonly string[];
   readonly prices?: UserPrices;
-  /** For `model:`. */
+  /** Settings for a `model:` agent. */
   readonly model?: ModelWish;
 }
 
@@ -37,17 +43,18 @@ interface Surroundings {
   readonly cwd: string;
   readonly path: string;
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** What the user lets the sandbox read. */
+  /** Paths that the user made readable in the sandbox. */
   readonly read?: readonly string[] | undefined;
 }
 
-const TIMEOUT_MS = 30 * 60_000; // one attempt; published agent runs on single tasks end well within it
+const TIMEOUT_MS = 30 * 60_000; // per attempt; published agent runs on single tasks finish well within this
 
-/** Turns a wish into a spec. Looks at the file system only to see that the program, the packages or the recordings exist. */
+/** Resolves a requested agent to its spec. Reads the file system only to check that the program, packages or recordings exist. */
 export function resolveAgent(wish: AgentWish, from: Surroundings): AgentAnswer {
   const answer = specOf(wish, from);
   if (!answer.ok || wish.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
-  // A wrapper that could read a login but not save it would spend the refresh token and log the user out.
+  // Make readable login folders writable state. A wrapper that could read a login but not save it would use up the refresh token
+  // and log the user out.
   const isKnown = (presetBehind(answer.agent) ?? presetStartedBy(answer.agent)) !== undefined;
   const state = isKnown ? [] : loginFoldersAmong(from.read ?? [], from.env ?? {});
   return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
@@ -82,14 +89,15 @@ function specOf(wish: AgentWish, from: Surroundings): AgentAnswer {
     const agent = { ...shared, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
     return { ok: true, agent: { ...agent, usage: 'acp-jsonl', passEnv: passEnvOf(presetBehind(agent)) } };
   }
-  // `claude --model haiku` is the preset with more flags. With a placeholder or a variable of Skein's, it is the user's own command line.
+  // `claude --model haiku` is the preset with extra flags. A spec with a placeholder or a Skein variable is a custom command
+  // line.
   const isOwnLine = wish.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(wish.spec);
   const preset = isOwnLine ? undefined : presetOf(wish.spec.trim().split(/\s/, 1)[0]!);
   if (preset !== undefined) {
     const words = splitWords(wish.spec);
     if (words === null) return unknown(`a quote is not closed in: ${wish.spec}`, 'close it, or put a backslash before it');
     const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...wish.args];
-    // The program would take such a word for its prompt. Only aider takes operands: files.
+    // The program would mistake a positional argument for its prompt. Only aider accepts them, as file names.
     const operand = flags.includes('--')
       ? '--'
       : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
@@ -155,7 +163,7 @@ function specOf(wish: AgentWish, from: Surroundings): AgentAnswer {
   return { ok: true, agent: { ...shared, kind: 'shell', argv: ['sh', '-c', command], network: true } };
 }
 
-/** The agents whose program is on PATH, in the order of the rows, with the line that would start one. Starts nothing. */
+/** Lists the presets whose program is on PATH, in table order, each with its command line. */
 export function agentsOnPath(path: string): readonly { name: string; command: string }[] {
   return PRESETS.filter((row) => findOnPath(row.command[0]!, path) !== null).map((row) => ({
     name: row.name,
@@ -164,8 +172,8 @@ export function agentsOnPath(path: string): readonly { name: string; command: st
 }
 
 /**
- * Where a preset's login is, as far as a look at names can tell; null = nowhere to be seen. `next`: how to log in. `hidden`: the folder
- * with the credentials of its cloud provider, which the sandbox shows only on request.
+ * Looks for a preset's login by checking which variables and files exist. `seen` is where it was found, or null. `next` explains
+ * how to log in. `hidden` is the cloud provider's credentials folder, which the sandbox hides unless the user exposes it.
  */
 export function loginOf(
   name: string,
@@ -187,7 +195,7 @@ export function findOnPath(program: string, path: string): string | null {
       accessSync(file, constants.X_OK);
       if (statSync(file).isFile()) return file;
     } catch {
-      // not here
+      // Try the next directory.
     }
   }
   return null;
