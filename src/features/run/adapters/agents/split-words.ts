@@ -4,8 +4,8 @@ const WORD = /(?:[^\s'"\\]|\\[^]|'[^']*'|"(?:[^"\\]|\\[^])*")+/g;
 const QUOTED = /\\([^])|'([^']*)'|"((?:[^"\\]|\\[^])*)"/g;
 
 /**
- * Splits at whitespace, with a shell's quotes and backslashes; null when a quote is not closed. Unlike a shell parser it has no
- * operators and expands nothing, so `--allowedTools=Bash(git:*)` and `"costs $5"` arrive as they are written.
+ * Splits at whitespace, honouring shell quotes and backslashes. Returns null if a quote is not closed. There are no operators or
+ * expansions, so `--allowedTools=Bash(git:*)` and `"costs $5"` are passed through literally.
  */
 export function splitWords(line: string): string[] | null {
   if (line.replace(WORD, '').trim() !== '') return null;

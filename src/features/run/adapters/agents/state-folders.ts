@@ -1,6 +1,7 @@
 /**
- * An agent program's own folders in the full sandbox. They stay writable, for logins and sessions, but what the program would run in
- * the user's next session (hooks, MCP servers, plugins, commands) keeps its content.
+ * Prepares an agent program's state folders, such as `~/.claude`, for the full sandbox. They stay writable for logins and
+ * sessions. Entries that the program would execute in the user's next session (hooks, MCP servers, plugins, commands) are
+ * "preserved": the agent's changes to them are discarded.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
@@ -17,22 +18,23 @@ type Env = Readonly<Record<string, string | undefined>>;
 export interface State {
   readonly writable: readonly string[];
   readonly preserved: readonly string[];
-  /** The files that hold a login once there is one. */
+  /** The login files, which may not exist yet. */
   readonly logins: readonly string[];
-  /** The variables that chose the folders, as absolute paths, since the agent runs in another directory. */
+  /** The variables that selected the folders, made absolute because the agent runs in another directory. */
   readonly env: Readonly<Record<string, string>>;
 }
 
 const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|scripts)$/;
 const SETTINGS_BYTES_MAX = 256 * 1024;
 
+/** Resolves a state folder to an absolute path: its `$NAME` form if that variable is set, else its default. */
 export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
   const variable = variableOf(paths, env);
   const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
   return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
 }
 
-/** Why a path under `state:` cannot be made writable, or null. */
+/** Validates a path listed under `state:` in skein.yaml. Returns why it cannot be made writable, or null. */
 export function stateFault(path: string, env: Env): string | null {
   if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
   const real = (named: string): string => realPath(named) ?? named;
@@ -41,7 +43,10 @@ export function stateFault(path: string, env: Env): string | null {
   return holds(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
 }
 
-/** The presets' folders with a login file that `paths` name: the folder, that file, or a folder of the program around it. */
+/**
+ * Returns the preset state folders that contain a login file and are named in `paths`, whether as the folder itself, as the login
+ * file or as the program's `~/.NAME` folder.
+ */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
   const named = paths.filter((path) => stateFault(path, env) === null).map((path) => pathOf({ paths: [path] }, env));
   return PRESETS.flatMap(({ name, state }) =>
@@ -54,7 +59,10 @@ export function loginFoldersAmong(paths: readonly string[], env: Env): string[] 
   );
 }
 
-/** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
+/**
+ * Resolves the state folders and creates missing ones. The program could not create them in the sandbox, and would lose its
+ * sessions.
+ */
 export async function prepareState(
   preset: Preset | undefined,
   env: Env,
@@ -74,7 +82,7 @@ export async function prepareState(
       const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await usersScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
-        // Some programs keep worktrees in their folder, and a run may start in one.
+        // Some programs keep worktrees in their state folder, so the repository itself may be inside it and need protection.
         preserved: [...new Set([...names.map((name) => join(path, name)), ...(holds(repository) ? [repository] : [])])],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
         env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
@@ -91,7 +99,9 @@ export async function prepareState(
   };
 }
 
-/** A preset's folder keeps its protections when a wrapper script declares it. */
+/**
+ * Converts the `state:` paths to folders. A preset's folder keeps its preserved entries even when a wrapper script declares it.
+ */
 function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   return paths.flatMap((declared) => {
     const path = pathOf({ paths: [declared] }, env);
@@ -105,7 +115,10 @@ function variableOf(paths: readonly string[], env: Env): string | undefined {
   return name !== undefined && (env[name] ?? '') !== '' ? name : undefined;
 }
 
-/** What the user added to the folder and a setting may run: scripts, executables, and whatever the settings files name. */
+/**
+ * Lists the entries that the user added and a setting may run: scripts, executables, and anything that the settings files refer
+ * to.
+ */
 async function usersScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
   const entries = await Promise.all(
     (await readdir(path)).map(async (name) => {

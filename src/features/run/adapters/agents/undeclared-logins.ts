@@ -1,6 +1,7 @@
 /**
- * Keeps the login of a program that has no preset and no `state:`. A refresh token works once, so discarding the new one with the
- * program's HOME would log the user out. The folder gets a layer on disk, from which only new tokens reach the user's file.
+ * Preserves the login of an agent program that has no preset and no `state:` setting. The sandbox discards writes to HOME, but a
+ * refresh token is single-use, so discarding its replacement would log the user out. The login folder therefore gets an on-disk
+ * overlay, from which only refreshed tokens are copied back to the user's file.
  */
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -16,7 +17,7 @@ import { attempt, entriesOf } from '../../../../runtime/embedded/warden/state-vi
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface LoginFolder {
-  /** A real path. */
+  /** Absolute, with symbolic links resolved. */
   readonly path: string;
   /** Its login files, relative to `path`. */
   readonly files: readonly string[];
@@ -24,15 +25,18 @@ export interface LoginFolder {
 
 export interface LoginLayers {
   readonly caches: readonly CacheLayer[];
-  /** Call it when the program has ended. */
+  /** Saves the tokens one last time and removes the overlays. Call it after the program has exited. */
   close(): void;
 }
 
 const POLL_MS = 100;
-/** A subfolder with more entries holds sessions or a cache, and is not searched. */
+/** A subfolder with more entries than this is assumed to contain sessions or a cache, and is not searched. */
 const ENTRIES_MAX = 64;
 
-/** The folders with a login that are named after a word of `argv`, except those that are hidden or `writable`. */
+/**
+ * Finds the folders that are named after a word in `argv` and contain a login. Files that the sandbox hides or that are already
+ * `writable` are excluded.
+ */
 export function findUndeclaredLogins(argv: readonly string[], env: Env, writable: readonly string[]): LoginFolder[] {
   const home = env.HOME ?? homedir();
   const words = argv.flatMap((argument) => argument.split(/[\s'";&|()]+/)).map((word) => basename(word));
@@ -49,7 +53,10 @@ export function findUndeclaredLogins(argv: readonly string[], env: Env, writable
     .filter(({ files }) => files.length > 0);
 }
 
-/** Null when there is nothing to follow, or this machine cannot keep a layer on disk. */
+/**
+ * Creates the overlays and polls them for refreshed tokens. Returns null if there are no folders or the machine does not support
+ * on-disk overlays.
+ */
 export async function followLogins(folders: readonly LoginFolder[]): Promise<LoginLayers | null> {
   if (folders.length === 0 || !(await layersOnDisk(viewStore()))) return null;
   const store = mkdtempSync(join(viewStore(), `${process.pid}-`));
@@ -67,7 +74,7 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
     caches,
     close() {
       clearInterval(timer);
-      // After a failure the copies stay, and the next run tries again.
+      // If saving fails, keep the copies so that the next run can retry.
       if (save().length === 0) attempt(() => removeAll(store));
     },
   };

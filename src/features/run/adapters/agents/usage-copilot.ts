@@ -3,7 +3,7 @@ import { object, parse, sum, text } from './json-fields.ts';
 import { fail, type JournalReader, say, type State } from './usage-state.ts';
 
 export function copilot(state: State): (line: string) => void {
-  let answer = ''; // the provider's own words, which the session's error leaves out
+  let answer = ''; // the provider's error message, which `session.error` omits
   return (line) => {
     const event = parse(line);
     const data = object(event?.data);
@@ -22,7 +22,7 @@ export function copilot(state: State): (line: string) => void {
   };
 }
 
-/** One record for each answer. Its input tokens include the cached ones. */
+/** Sums the usage records, one per model response, written at or after `since`. Their input tokens include cached tokens. */
 export function copilotJournal(since: string): JournalReader {
   let tokens = 0;
   return {

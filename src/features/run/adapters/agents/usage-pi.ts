@@ -10,7 +10,7 @@ export function pi(state: State): (line: string) => void {
     const usage = object((event?.type === 'compaction_end' ? object(event.result) : message)?.usage);
     if (usage !== null) state.tokens = sum(state.tokens, usage.totalTokens);
     const cost = object(usage?.cost)?.total;
-    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 stands for a model without a known price
+    if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 means that the model's price is unknown
     if (message?.role !== 'assistant') return;
     sayParts(state, message.content);
     state.saidDone = message.stopReason === 'stop';

@@ -2,7 +2,10 @@
 import { object, parse, sum, text } from './json-fields.ts';
 import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
 
-/** Qwen Code prints Claude Code's events, but has no prices. Its input tokens include the cached ones, and its total earlier attempts. */
+/**
+ * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
+ * includes earlier attempts, so tokens are summed per message instead.
+ */
 export function qwen(state: State): (line: string) => void {
   return (line) => {
     const event = parse(line);
@@ -11,7 +14,7 @@ export function qwen(state: State): (line: string) => void {
     const message = event.type === 'assistant' ? object(event.message) : null;
     const usage = object(message?.usage);
     if (usage !== null) state.tokens = sum(state.tokens, usage.input_tokens, usage.output_tokens);
-    // It repeats an error of the provider as a message.
+    // Qwen also prints provider errors as assistant messages. Skip those, and messages of sub-agents.
     if (
       message !== null &&
       text(event.parent_tool_use_id) === null &&

@@ -15,7 +15,9 @@ export class UsageReports {
     this.#send = send;
   }
 
-  /** Sends a higher cost at once, because a crash must not lose it. Other changes wait for the interval since the last report. */
+  /**
+   * Reports a cost increase immediately, so that a crash cannot lose it. Other changes are reported at most once per interval.
+   */
   update({ cost, isEstimate, tokens, session }: work.AgentUsage): void {
     const latest = this.#latest;
     if (cost === latest.cost && isEstimate === latest.isEstimate && tokens === latest.tokens && session === latest.session)
@@ -56,7 +58,7 @@ export class UsageReports {
       await this.#send(usage);
       this.#sent = usage;
     } catch {
-      // Sent again with the next report. A host that cannot commit stops the run itself.
+      // The next report includes this usage. A host that cannot commit stops the run on its own.
     }
   }
 }

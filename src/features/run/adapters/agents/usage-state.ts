@@ -1,24 +1,27 @@
-/** What the readers of each program's output (usage.ts) build up, and the steps that they share. */
+/** The usage state that the per-program output parsers (usage.ts) accumulate, and the helpers that they share. */
 import { object } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';
 
 export interface Usage {
-  /** Micro-USD. */
+  /** The reported cost in micro-USD. */
   readonly cost: number | null;
-  /** Micro-USD by tokens and list prices, for a program that reports its cost only at the end. */
+  /** Micro-USD estimated from tokens and list prices, for a program that reports its cost only at the end. */
   readonly estimate: number | null;
   readonly tokens: number | null;
-  /** The part of `tokens` that came from the provider's cache, where the program reports it. */
+  /** The part of `tokens` that came from the provider's cache, if the program reports it. */
   readonly cachedTokens?: number;
   readonly session: string | null;
+  /** Whether the agent reported that it finished normally. */
   readonly saidDone: boolean;
-  /** Its last words, for people. */
+  /** The agent's last message, for display. */
   readonly said: string;
-  /** The last error that its program reported and did not recover from. */
+  /** The last error that the program reported and did not recover from. */
   readonly error: AgentError | null;
 }
 
-/** Of one file that a program writes while it works (journal.ts): what was used since the attempt began. */
+/**
+ * Counts the tokens used since the attempt began, from one session log that the program writes while it runs (see journal.ts).
+ */
 export interface JournalReader {
   feed(line: string): void;
   tokens(): number;
@@ -41,7 +44,7 @@ export function fail(state: State, message: unknown, details: Omit<AgentError, '
     state.error = { message: message.trim().slice(0, SAID_MAX), ...details };
 }
 
-/** As in "401 {...}" and "[API Error: 401 {...}]". */
+/** Extracts the HTTP status from messages such as "401 {...}" and "[API Error: 401 {...}]". */
 export function leadingStatus(message: string): number | null {
   const status = /^(?:\[API Error: )?([45]\d\d)\b/.exec(message)?.[1];
   return status === undefined ? null : Number(status);

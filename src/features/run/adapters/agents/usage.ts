@@ -1,6 +1,7 @@
 /**
- * What an agent's own output says of cost, tokens, session and errors: a fold over its lines. Nothing here throws.
- * What was not reported is null, never 0, and "done" is only what the agent said; the checks decide.
+ * Extracts cost, tokens, session id and errors from an agent program's output, one line at a time. The parsers never throw. A
+ * value that was not reported is null, never 0. `saidDone` is only the agent's own claim; the checks decide whether the task is
+ * done.
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -17,15 +18,18 @@ export type { JournalReader, Usage };
 export interface UsageReader {
   feed(line: string): void;
   usage(): Usage;
-  /** What the agent did in this line, without ids and times, so that a repeating trajectory repeats; null = nothing. */
+  /**
+   * Describes the agent's action in this line for loop detection, without ids or timestamps so that repeats compare equal.
+   * Returns null if the line contains no action.
+   */
   trajectory(line: string): string | null;
 }
 
-const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // a result printed as one document over several lines
+const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // for a result printed as one multi-line JSON document
 const SHORT_LINE_MAX = 64 * 1024;
 const CHARS_PER_TOKEN = 4;
 
-/** `session`: the id that the program was told to use. */
+/** Creates the reader for an output format. `session` is the id that was assigned to the program, if any. */
 export function usageReader(
   kind: work.AgentSpec['usage'],
   { session, prices = [] }: { readonly session?: string | undefined; readonly prices?: Prices | undefined } = {},
@@ -50,7 +54,10 @@ export function usageReader(
   };
 }
 
-/** `since`: when the attempt began, as ISO 8601; a session that goes on holds what it used before. Null = it keeps no such file. */
+/**
+ * Returns a factory for session log readers, or null if the program keeps no such log. `since` is the attempt's start in ISO
+ * 8601, needed because the log of a resumed session also contains earlier usage.
+ */
 export function journalReader(kind: work.AgentSpec['usage'], since: string): (() => JournalReader) | null {
   if (kind === 'codex-jsonl') return () => codexJournal(since);
   if (kind === 'copilot-jsonl') return () => copilotJournal(since);
@@ -80,7 +87,7 @@ const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new 
 ]);
 
 function claude(state: State, prices: Prices): (line: string) => void {
-  const models: Fields[] = []; // what each used since the result before
+  const models: Fields[] = []; // per-model usage since the previous result event
   const answers = new Map<string, { tokens: number; cost: number; chars: number }>();
   let [tokens, estimate] = [0, 0];
   /** A message is repeated once per content block, with the same usage. */
@@ -97,7 +104,7 @@ function claude(state: State, prices: Prices): (line: string) => void {
   const finish = (event: Fields): void => {
     for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
       if (model !== null) models.push(model);
-    // The other figures are of the session, which an earlier attempt may have begun.
+    // Prefer the per-result figures. The others cover the whole session, which may include earlier attempts.
     const isOwn = models.length > 0 || object(event.model_usage_since_last_result) !== null;
     const cost = isOwn ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
     state.cost = micros(cost) ?? state.cost;
@@ -121,7 +128,7 @@ function claude(state: State, prices: Prices): (line: string) => void {
     const content: unknown[] = Array.isArray(message.content) ? message.content : [];
     const usage = object(message.usage);
     if (usage !== null && claudeTokens(usage) !== null) count(message, usage, content);
-    if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's
+    if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message
     state.error = null;
     if (text(event.error) === null) for (const part of content) say(state, object(part)?.text);
     else fail(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
@@ -149,7 +156,7 @@ function codex(state: State): (line: string) => void {
     if (event.type === 'thread.started') state.session = text(event.thread_id);
     if (event.type === 'turn.completed') {
       const usage = object(event.usage);
-      // Cached input is part of the input. The figures count the whole thread, so the last turn holds them all.
+      // Input tokens include cached ones. The figures are cumulative for the thread, so the last turn has the total.
       if (usage !== null) state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
       state.saidDone = true;
       state.error = null;
@@ -163,13 +170,15 @@ function codex(state: State): (line: string) => void {
   };
 }
 
-/** After each answer the sum of its whole thread, which began with an earlier attempt when the session goes on. */
+/**
+ * After each response Codex logs the thread's cumulative total. Usage from before `since` is subtracted, for resumed sessions.
+ */
 function codexJournal(since: string): JournalReader {
   let before = 0;
   let all = 0;
   return {
     feed: (line) => {
-      if (!line.includes('"type":"token_count"')) return; // files and outputs of commands are in the other lines
+      if (!line.includes('"type":"token_count"')) return; // skip the large lines with file contents and command output
       const event = parse(line);
       const usage = object(object(object(event?.payload)?.info)?.total_token_usage);
       all = (usage === null ? null : sum(usage.input_tokens, usage.output_tokens)) ?? all;
@@ -179,7 +188,10 @@ function codexJournal(since: string): JournalReader {
   };
 }
 
-/** A message is written anew with each result of its tools; the first time it is short. */
+/**
+ * Gemini rewrites a message after each of its tool results. The first copy is short and has the tokens, so long lines are
+ * skipped.
+ */
 function geminiJournal(since: string): JournalReader {
   const perMessage = new Map<string, number>();
   return {
@@ -219,7 +231,7 @@ function gemini(state: State): (line: string) => void {
       if (event.type === 'result') state.saidDone = event.status === 'success';
       return;
     }
-    // `--output-format json` prints one document over many lines, perhaps after a line of chatter.
+    // `--output-format json` prints one multi-line document, possibly after other text.
     if (document === '' && !line.startsWith('{')) return;
     if (document.length + line.length > DOCUMENT_BYTES_MAX) return;
     document += `${line}\n`;
@@ -244,7 +256,7 @@ function opencode(state: State): (line: string) => void {
       const cache = object(tokens?.cache);
       const used = sum(tokens?.total) ?? sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
       state.tokens = sum(state.tokens, used);
-      if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost)); // 0 stands for a model without a known price
+      if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost)); // 0 means that the model's price is unknown
       state.saidDone = part?.reason === 'stop';
       if (state.saidDone) state.error = null;
     }
@@ -273,7 +285,10 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
   ['ServiceUnavailableError', 503],
 ]);
 
-/** aider prints plain text and exits 0 after a provider's error. A model's answer can imitate that, but is followed by a token count. */
+/**
+ * aider prints plain text and exits with 0 after a provider error. A model's response could imitate an error line, but it is
+ * followed by a token count, which clears the error.
+ */
 function aider(state: State): (line: string) => void {
   return (line) => {
     const tokens = /^Tokens: (.*?) received/.exec(line);
@@ -290,7 +305,7 @@ function aider(state: State): (line: string) => void {
     if (raised !== undefined) return fail(state, line, { status: AIDER_STATUS.get(raised) ?? null });
     if (line.startsWith('No LLM model was specified and no API keys')) return fail(state, line, { kind: 'login' });
     if (state.error !== null && !line.startsWith('Retrying in'))
-      // wrapped at 80 columns
+      // aider wraps the error at 80 columns
       state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, SAID_MAX) };
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
@@ -298,7 +313,10 @@ function aider(state: State): (line: string) => void {
   };
 }
 
-/** The lines of the model agent and of the ACP client: sums so far, null where one answer was not reported. */
+/**
+ * Parses the output of Skein's model agent and ACP client. They print running totals, which are null if a response had no usage
+ * report.
+ */
 function ownLines(state: State): (line: string) => void {
   return (line) => {
     const event = parse(line);
@@ -318,7 +336,7 @@ function ownLines(state: State): (line: string) => void {
   };
 }
 
-/** A tool call or a command with what it was asked to do. */
+/** Describes the tool call or command in an event, with its arguments. Returns null for other events. */
 function step(event: Fields | null): string | null {
   if (event === null) return null;
   const item = object(event.item);
@@ -339,6 +357,7 @@ function step(event: Fields | null): string | null {
   return calls.length === 0 ? null : calls.map((call) => `${text(call?.name)} ${JSON.stringify(call?.input)}`).join('; ');
 }
 
+/** Parses an abbreviated count such as "3.1k" or "1,200". */
 function rounded(count: string | undefined): number | null {
   if (count === undefined) return null;
   const scale = count.endsWith('k') ? 1000 : count.endsWith('M') ? 1_000_000 : 1;

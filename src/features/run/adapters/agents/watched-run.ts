@@ -1,4 +1,7 @@
-/** Runs an agent's process and reads its output as it comes: usage is metered and reported, and a limit or a loop ends it. */
+/**
+ * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and the process is stopped if it
+ * exceeds a limit or gets stuck in a loop.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
@@ -12,13 +15,13 @@ import { followLogins, type LoginLayers } from './undeclared-logins.ts';
 import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
-export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints some 20 MiB
+export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
 export const KEEP_BYTES: number = 1024 * 1024;
-// Lines that are watched for a repeating trajectory: a whole round of one at once (3 ms of work), and a pace that no agent that
-// thinks between its steps reaches. Who prints faster is a flood, ended by the bound on output, and must not hold up the host.
+// Token bucket for loop detection: the burst size in lines (about 3 ms of work) and the refill rate, which no real agent reaches.
+// Lines beyond it skip detection, so heavy output cannot stall the host. The output limit ends such a process.
 const WATCHED_AT_ONCE = 512;
 const WATCHED_PER_MS = 2;
-const LAST_WORDS_MS = 1_000; // another step of a model takes longer
+const LAST_WORDS_MS = 1_000; // grace period after exceeding a limit; shorter than another model step
 
 export interface Ran {
   readonly result: ExecResult;
@@ -53,7 +56,8 @@ async function watch(
   const usage = (): Usage => {
     const printed = reader.usage();
     if (noted === null) return printed;
-    // Codex prints the total of its whole session. Gemini prints this attempt's, with routing calls that its journal leaves out.
+    // Prefer the session log's count, because Codex prints the total of its whole session. Gemini prints this attempt's total,
+    // including routing calls that its log omits, so take the larger value there.
     return { ...printed, tokens: payload.agent.usage === 'gemini-json' ? Math.max(noted, printed.tokens ?? 0) : noted };
   };
   const detector = needs.loop();
@@ -64,7 +68,7 @@ async function watch(
   let stopping: NodeJS.Timeout | undefined;
   let watched = WATCHED_AT_ONCE;
   let since = performance.now();
-  let beyond = Infinity; // tokens with which it passed a limit
+  let beyond = Infinity; // the token count at which a limit was first exceeded
   const reports = new UsageReports(async (used) => needs.onUsage?.(payload, used));
   const meter = (): void => {
     if (payload.agent.usage === 'none') return;
@@ -75,7 +79,7 @@ async function watch(
     if (metered === undefined) return;
     over ??= metered.at(used);
     if (over === null) return;
-    // It has a moment for its last words; who goes on instead is ended at once.
+    // Allow a grace period for the final output, but stop the agent at once if it uses more tokens without finishing.
     stopping ??= setTimeout(() => stop.abort(), LAST_WORDS_MS);
     if ((used.tokens ?? 0) > beyond && !used.saidDone) stop.abort();
     beyond = Math.min(beyond, used.tokens ?? 0);
@@ -108,7 +112,7 @@ async function watch(
             meter();
           },
           ended: ended.signal,
-        }).catch(() => {}); // what stdout says of its tokens counts then
+        }).catch(() => {}); // on failure, fall back to the token counts from stdout
   const running = io.exec(argv, {
     cwd: enterDirectory(payload),
     env,
@@ -136,7 +140,7 @@ async function watch(
     metered?.end();
     await reports.close(isInterrupted);
   }
-  if (result.ended === 'exit') over = null; // what it used counts, and what it finished is not thrown away
+  if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
   const late = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? metered?.time?.over : undefined;
   return { result, usage: usage(), looped, over: over ?? result.over ?? late ?? null };
 }

@@ -1,6 +1,7 @@
 /**
- * Gives a program warm build caches without letting it change what any other program will read. It starts from the user's caches and
- * from a seed that only the baseline adds to; its own writes are discarded.
+ * Gives checks and agents warm build caches without letting one program change what another will read. A program starts from the
+ * user's caches and from a "seed" cache, which only the baseline checks (run on the user's own commit) add to. Its own writes go
+ * to a throwaway overlay ("layer") or a copy.
  */
 import { createHash } from 'node:crypto';
 import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from 'node:fs';
@@ -17,27 +18,30 @@ import { cargoRoot, copyCrates, newestSeed, saveSeed, thirdPartyCrates, vendorsC
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface CacheContext {
-  /** Where this repository's seeds are kept between runs. */
+  /** The directory that keeps this repository's seed caches between runs. */
   readonly store: string;
   readonly repository: string;
-  /** `Survey.manifests` */
+  /** Names of the build manifests found in the repository, such as `go.mod` (see `Survey.manifests`). */
   readonly manifests: ReadonlySet<string>;
   /** The user's environment. */
   readonly env: Env;
 }
 
-/** What to add to a program's options. */
+/** Additions to a program's exec options. */
 export interface WarmCaches {
   readonly env: Record<string, string>;
   readonly layers: string[];
   readonly caches: CacheLayer[];
-  /** To be called when the program has ended. */
+  /** Cleanup steps to run after the program exits. */
   readonly afterwards: (() => Promise<void>)[];
 }
 
 type Started = ExecOptions & { readonly sandbox: Sandbox };
 
-/** Marks the programs of `io` as running the user's own commit: what they compile is kept for later checks and agents. */
+/**
+ * Marks the programs that `io` starts as running the user's own commit, so their build output seeds the caches of later checks
+ * and agents.
+ */
 export function seedingCaches(io: ActivityIo): ActivityIo {
   return {
     ...io,
@@ -63,7 +67,7 @@ function userCacheHome(env: Env): string {
   return env.XDG_CACHE_HOME || (process.platform === 'darwin' ? join(home, 'Library', 'Caches') : join(home, '.cache'));
 }
 
-/** Caches that the user has filled, and whose entries are checked against their content: a layer over each is enough. */
+/** Overlays the user's download caches. Their entries are verified by content, so an overlay is sufficient isolation. */
 function downloads({ manifests, env, repository }: CacheContext, options: Started, temp: string, warm: WarmCaches): void {
   const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
@@ -87,19 +91,23 @@ function downloads({ manifests, env, repository }: CacheContext, options: Starte
     const path = isDefault ? (env[variable ?? ''] ?? usual) : given;
     if (!isAbsolute(path) || entryAt(realPath(path) ?? path)?.isDirectory() !== true) continue;
     warm.layers.push(path);
-    if (variable !== null && isDefault && variable !== 'GOMODCACHE') warm.env[variable] = path; // `go env -w` may have moved that one
+    // `go env -w` may have moved GOMODCACHE, so do not override it.
+    if (variable !== null && isDefault && variable !== 'GOMODCACHE') warm.env[variable] = path;
   }
   const store = pnpmStore(repository);
   if (store === null || options.env.npm_config_store_dir !== undefined) return;
   warm.layers.push(store);
-  // Left to itself pnpm picks a store on the project's own device, which a layer is not, and then refuses the installed packages.
+  // By default pnpm picks a store on the project's device. An overlay is another device, so pnpm would then reject the installed
+  // packages.
   Object.assign(warm.env, { npm_config_store_dir: store, pnpm_config_store_dir: store });
 }
 
-/** Later versions of Yarn read the same variable, and would lose a cache that the project keeps itself. */
+/** Detects Yarn 1. Later versions also read `YARN_CACHE_FOLDER`, and setting it would override a project-local cache. */
 const isYarnClassic = (repository: string): boolean => existsSync(join(repository, 'node_modules', '.yarn-integrity'));
 
-/** The store that the repository's packages were installed from. The file is YAML in some versions of pnpm and JSON in others. */
+/**
+ * Returns the pnpm store that the packages were installed from. `.modules.yaml` is YAML in some pnpm versions and JSON in others.
+ */
 function pnpmStore(repository: string): string | null {
   const file = join(repository, 'node_modules', '.modules.yaml');
   const text = entryAt(file)?.isFile() === true ? readFileSync(file, 'utf8') : '';
@@ -110,9 +118,9 @@ function pnpmStore(repository: string): string | null {
 // ---- Go -----------------------------------------------------------------------------------------------------------------
 
 const GO_ENTRY = /^[0-9a-f]{64}-[ad]$/;
-const GO_SEED_AGE_MS_MAX = 5 * 24 * 3_600_000; // as long as Go keeps an unused entry
+const GO_SEED_AGE_MS_MAX = 5 * 24 * 3_600_000; // matches how long Go keeps an unused entry
 
-/** Go names a cache entry by the hash of its inputs, so caches can be merged freely. */
+/** Sets up the Go build cache. Go names entries by the hash of their inputs, so caches can be merged freely. */
 async function goCache(
   { store, env }: CacheContext,
   { sandbox, env: given }: Started,
@@ -124,7 +132,7 @@ async function goCache(
   if (!isAbsolute(own) || (isPassed && sandbox.mode !== 'full')) return;
   const seed = goSeed(store);
   if (sandbox.mode !== 'full') {
-    warm.env.GOCACHE = seed; // nothing keeps programs apart in these modes, and the user's cache is not ours to write to
+    warm.env.GOCACHE = seed; // these modes do not isolate programs anyway, and the user's cache must not be written to
     return;
   }
   const seeds = sandbox.seedsCaches === true;
@@ -147,7 +155,8 @@ async function goCache(
   if (seeds) warm.afterwards.push(() => addToGoSeed(copy, seed));
   if (!claim(copy)) return;
   for (const source of isPassed && existsSync(own) ? [seed, own] : [seed])
-    await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined); // then it is colder
+    // A failed copy only means a colder cache.
+    await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined);
 }
 
 function userGoCache(env: Env): string {
@@ -170,10 +179,11 @@ function goSeed(store: string): string {
     for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name)))
       if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > GO_SEED_AGE_MS_MAX) removeAll(path);
   const write = (name: string, text: string): void => writeAtomicSync(join(seed, name), text);
-  // What `go clean -testcache` writes, with the latest time there is. Go does not see the files that a test's subprocess or a
-  // service reads, so a cached test result is no verdict.
+  // Disable cached test results, by writing the file of `go clean -testcache` with the maximum timestamp. Go does not track files
+  // that a test's subprocess or a service reads, so a cached result cannot be trusted.
   write('testexpire.txt', '9223372036854775807\n');
-  write('trim.txt', String(Math.floor(Date.now() / 1000))); // else each program would trim the user's cache into its own layer
+  // Otherwise each program would trim the user's cache into its own overlay.
+  write('trim.txt', String(Math.floor(Date.now() / 1000)));
   return seed;
 }
 
@@ -184,13 +194,13 @@ async function addToGoSeed(from: string, seed: string): Promise<void> {
       if (!entry.isFile() || !GO_ENTRY.test(entry.name)) continue;
       mkdirSync(dirname(target), { recursive: true });
       if (within(from, dirname(seed))) renameSync(source, target);
-      else if (entryAt(target) === null) await cp(source, target); // Go checks an entry's size before it trusts it
+      else if (entryAt(target) === null) await cp(source, target); // a partial copy is safe, because Go checks an entry's size
     }
 }
 
 // ---- Cargo --------------------------------------------------------------------------------------------------------------
 
-/** Each checkout has a target directory of its own, which starts with the compiled third-party crates. */
+/** Gives each checkout its own target directory, prefilled with compiled third-party crates. */
 async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started, temp: string, warm: WarmCaches): Promise<void> {
   const top = sandbox.writable.find((directory) => within(cwd, directory));
   const root = top === undefined ? null : cargoRoot(cwd, top);
@@ -201,7 +211,7 @@ async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started
   if (sandbox.seedsCaches === true)
     warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
   if (!claim(target)) return;
-  // A library often ignores its lock file; the baseline's seed holds nothing but third-party crates in any case.
+  // Libraries often have no committed lock file. The whole seed is copied then, since it contains only third-party crates.
   const inRepository = join(context.repository, relative(top, root));
   const locked = await thirdPartyCrates(root);
   const seed = newestSeed(seeds);
@@ -211,11 +221,15 @@ async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started
     const theirs = [...(await thirdPartyCrates(inRepository))].filter((name) => locked.size === 0 || locked.has(name));
     await copyCrates(users, target, new Set(theirs));
   } catch {
-    await rm(target, { recursive: true, force: true }); // the user's own build or a newer seed changed the source meanwhile: start cold
+    // The user's build or a newer seed changed the source during the copy, so start cold.
+    await rm(target, { recursive: true, force: true });
   }
 }
 
-/** True for the first program of a checkout. After that the directory is a program's to change, and nothing is copied into it. */
+/**
+ * Creates the directory and returns true for the first program in a checkout. Later programs may have modified it, so nothing is
+ * copied into it again.
+ */
 function claim(directory: string): boolean {
   try {
     mkdirSync(directory);

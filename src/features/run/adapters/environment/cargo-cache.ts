@@ -1,16 +1,20 @@
 /**
- * Copies compiled third-party crates from one Cargo target directory to another.
- * Cargo takes a local crate for fresh when its sources are older than its last build, whichever checkout that build was of. So local
- * crates are never copied, and neither are the finished binaries. A crate from a registry or a git commit cannot change.
- * Units of different builds are never mixed: two builds of a crate can have one name and different contents, which Cargo takes for
- * fresh and rustc then rejects ("can't find crate").
+ * Copies compiled third-party crates between Cargo target directories, and keeps snapshots of them ("seeds") for new checkouts.
+ *
+ * Cargo considers a local crate up to date if its sources are older than its last build, even a build of another checkout. Local
+ * crates and final binaries are therefore never copied. Crates from a registry or a git commit are immutable, so they are safe.
+ *
+ * Build units from different builds are never mixed. Two builds of a crate can have the same name but different contents, which
+ * Cargo accepts as up to date and rustc then rejects ("can't find crate").
  */
 import { constants, readFileSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { entryAt, namesIn, removeAbandoned, within } from '../../../../runtime/embedded/paths.ts';
 
-/** The Cargo workspace that `directory` belongs to: the nearest directory up to `top` with a lock file, else with a manifest. */
+/**
+ * Finds the Cargo workspace of `directory`: the nearest ancestor up to `top` with a lock file, or failing that with a manifest.
+ */
 export function cargoRoot(directory: string, top: string): string | null {
   const levels: string[] = [];
   for (let at = directory; within(at, top) && !levels.includes(at); at = dirname(at)) levels.push(at);
@@ -18,7 +22,7 @@ export function cargoRoot(directory: string, top: string): string | null {
   return having('Cargo.lock') ?? having('Cargo.toml') ?? null;
 }
 
-/** Names of the packages that the lock file in `root` takes from a registry or from git, and from nowhere else. */
+/** Returns the packages that the lock file in `root` takes only from a registry or git, never from a local path. */
 export async function thirdPartyCrates(root: string): Promise<ReadonlySet<string>> {
   const read = (file: string): Promise<string> => readFile(join(root, file), 'utf8').catch(() => '');
   const packages = (await read('Cargo.lock')).split('[[package]]').map((text) => ({
@@ -29,7 +33,7 @@ export async function thirdPartyCrates(root: string): Promise<ReadonlySet<string
   return new Set(packages.map(({ name }) => name).filter((name) => !local.has(name)));
 }
 
-/** Vendored crates look like registry crates, but a change can edit them. */
+/** Whether the project vendors its crates. Vendored crates look like registry crates, but a change can edit them. */
 export async function vendorsCrates(root: string, top: string): Promise<boolean> {
   for (let at = root; within(at, top); at = dirname(at)) {
     for (const name of ['config.toml', 'config'])
@@ -39,11 +43,11 @@ export async function vendorsCrates(root: string, top: string): Promise<boolean>
   return false;
 }
 
-/** Copies the build units of `crates` (null: all) into `to`, which must hold no others. */
+/** Copies the build units of `crates`, or of all crates if null, into `to`. `to` must contain no other units. */
 export async function copyCrates(from: string, to: string, crates: ReadonlySet<string> | null): Promise<void> {
   for (const [profile, units] of unitsIn(from, crates)) {
     const hashes = new Set(units.map(hashOf));
-    // The fingerprint comes last: without it Cargo ignores the rest of a unit.
+    // Copy the fingerprint last, because Cargo ignores a unit that has none.
     for (const part of ['deps', 'build', '.fingerprint'])
       for (const name of namesIn(join(from, profile, part)).filter((each) => hashes.has(hashOf(each))))
         await cp(join(from, profile, part, name), join(to, profile, part, name), {
@@ -55,13 +59,16 @@ export async function copyCrates(from: string, to: string, crates: ReadonlySet<s
   }
 }
 
-/** The newest snapshot in `seeds`, or null. A snapshot never changes. */
+/** Returns the newest snapshot in `seeds`, or null. Snapshots are immutable. */
 export function newestSeed(seeds: string): string | null {
   const name = snapshotsIn(seeds).at(-1);
   return name === undefined ? null : join(seeds, name);
 }
 
-/** Replaces the snapshots in `seeds` with one of `target`, if that has compiled something new. Other processes may do the same. */
+/**
+ * Replaces the snapshots in `seeds` with a snapshot of `target`, if `target` has new build units. Safe to run from several
+ * processes.
+ */
 export async function saveSeed(target: string, seeds: string, crates: ReadonlySet<string>): Promise<void> {
   const newest = newestSeed(seeds);
   const known = new Set(newest === null ? [] : fingerprintsIn(newest, null));
@@ -72,7 +79,7 @@ export async function saveSeed(target: string, seeds: string, crates: ReadonlySe
   try {
     await copyCrates(target, join(staging, 'new'), crates);
     await rename(join(staging, 'new'), join(seeds, `seed-${Date.now()}-${basename(staging)}`));
-    // Moved away first, so that a reader never finds a fingerprint whose files are gone.
+    // Rename old snapshots before deleting them, so that a reader never finds a fingerprint whose files are gone.
     for (const name of snapshotsIn(seeds).slice(0, -1))
       await rename(join(seeds, name), join(staging, name)).catch(() => undefined);
   } finally {
@@ -85,7 +92,7 @@ const snapshotsIn = (seeds: string): string[] =>
     .filter((name) => name.startsWith('seed-'))
     .toSorted();
 
-/** By profile: `debug`, and `<target triple>/debug` when cross-compiling. */
+/** Lists the build units per profile directory, such as `debug`, or `<target triple>/debug` when cross-compiling. */
 function unitsIn(target: string, crates: ReadonlySet<string> | null): [profile: string, units: string[]][] {
   const isWanted = (unit: string): boolean => crates?.has(unit.slice(0, unit.lastIndexOf('-'))) ?? true;
   return namesIn(target)
@@ -94,7 +101,10 @@ function unitsIn(target: string, crates: ReadonlySet<string> | null): [profile: 
     .map((profile) => [profile, namesIn(join(target, profile, '.fingerprint')).filter(isWanted)]);
 }
 
-/** The path and content of each finished unit's hash, which Cargo writes to the file without an extension. */
+/**
+ * Returns the path and content of each finished unit's hash file, which Cargo writes beside the `.json` file without an
+ * extension.
+ */
 function fingerprintsIn(target: string, crates: ReadonlySet<string> | null): string[] {
   return unitsIn(target, crates)
     .flatMap(([profile, units]) => units.map((unit) => join(profile, '.fingerprint', unit)))

@@ -1,4 +1,7 @@
-/** Translates each agent's JSON lines into transcript entries. Unknown events are ignored, and no input throws. */
+/**
+ * Translates each agent program's JSON output lines into transcript entries. Unknown events are ignored, and malformed input
+ * never throws.
+ */
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { TranscriptEntry } from './events.ts';
 
@@ -6,23 +9,23 @@ type Fields = Readonly<Record<string, unknown>>;
 
 export interface Sink {
   add(entry: TranscriptEntry): void;
-  /** A piece of a message that is streamed; the pieces are joined. */
+  /** Appends a fragment of a streamed message. */
   delta(text: string): void;
 }
 
-/** Returns null for an agent that prints plain text. */
+/** Returns a handler for the agent's JSON events, or null if the agent prints plain text. */
 export function jsonFormat(kind: work.AgentSpec['usage'], sink: Sink): ((event: Fields) => void) | null {
   return FORMATS[kind]?.(sink) ?? null;
 }
 
-/** Recognises what a known agent reports in a line of plain text, on either stream. Returns null for an agent that has no such lines. */
+/** Returns a parser for the plain-text status lines that an agent prints on either stream, or null if it has none. */
 export function textFormat(kind: work.AgentSpec['usage']): ((line: string) => TranscriptEntry | null) | null {
   if (kind === 'aider-text') return aiderLine;
   if (kind !== 'gemini-json' && kind !== 'acp-jsonl') return null;
   return (line) => (/^Attempt \d+ failed.{0,500}Retrying/.test(line) ? { type: 'retry', text: line } : null);
 }
 
-/** A call with its main argument as the text, such as the command or the path. */
+/** Builds a tool-call entry whose text is the main argument, such as the command or path. */
 export function toolCall(tool: string, input: unknown): TranscriptEntry {
   const json = typeof input === 'string' ? input : stringify(input);
   const fields = typeof input === 'string' ? (parseObject(input) ?? {}) : object(input);
@@ -57,7 +60,7 @@ const FORMATS: Partial<Record<work.AgentSpec['usage'], (sink: Sink) => (event: F
 function claude(sink: Sink): (event: Fields) => void {
   const tools = new Map<unknown, string>();
   const denied = new Set<unknown>();
-  let last = ''; // the result repeats the last message
+  let last = ''; // the result event repeats the last message
   return (event) => {
     for (const part of list(object(event.message).content).map(object)) {
       if (part.type === 'text' && event.type === 'assistant') {
@@ -89,7 +92,7 @@ function claude(sink: Sink): (event: Fields) => void {
       text(object(event.error).message) ||
       list(event.errors).map(text).join('; ') ||
       (failed ? text(event.subtype) : '');
-    if (said.startsWith('[ede_diagnostic]')) return; // its internal state when it is interrupted
+    if (said.startsWith('[ede_diagnostic]')) return; // a dump of Claude Code's internal state after an interrupt
     if (said.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: said });
   };
 }
@@ -143,7 +146,7 @@ function gemini(sink: Sink): (event: Fields) => void {
       sink.add(toolCall(text(event.tool_name), event.parameters));
     } else if (event.type === 'tool_result') {
       const result = { tool: tools.get(event.tool_id) ?? '', text: text(error.message) || text(event.output) };
-      // Without approval Gemini does not register a tool at all.
+      // Gemini does not register unapproved tools, so "not registered" is a denial too.
       if (error.type === 'policy_violation' || error.type === 'tool_not_registered') sink.add({ type: 'denial', ...result });
       else sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
     } else if (event.type === 'error') sink.add({ type: 'error', text: text(event.message) });
@@ -163,13 +166,13 @@ function opencode(sink: Sink): (event: Fields) => void {
     const state = object(part.state);
     const tool = text(part.tool);
     const error = text(state.error);
-    // A tool that its permissions deny is not offered at all.
+    // OpenCode does not offer tools that its permissions deny, so an "unavailable tool" is a denial.
     const refusal = error || (tool === 'invalid' ? text(object(state.input).error) : '');
     const unavailable = /unavailable tool '([^']+)'/.exec(refusal)?.[1];
     if (unavailable !== undefined) return sink.add({ type: 'denial', tool: unavailable, text: refusal });
     sink.add(toolCall(tool, state.input));
     if (/rejected permission|rule which prevents/.test(error)) return sink.add({ type: 'denial', tool, text: error });
-    // A malformed call completes as the tool `invalid`.
+    // OpenCode reports a malformed call as a completed call of the tool `invalid`.
     const ok = state.status === 'completed' && tool !== 'invalid' && (object(state.metadata).exit ?? 0) === 0;
     sink.add({ type: 'tool-result', tool, ok, text: error || text(state.output) });
   };
@@ -209,7 +212,7 @@ function pi(sink: Sink): (event: Fields) => void {
   };
 }
 
-/** The lines of Skein's own programs: the model agent and the ACP client. */
+/** Handles the output of Skein's own programs: the model agent and the ACP client. */
 function ownLines(sink: Sink): (event: Fields) => void {
   return (event) => {
     const tool = text(event.tool);
@@ -235,7 +238,7 @@ function retry(cause: string, waitMs: unknown): TranscriptEntry {
   return { type: 'retry', text: typeof waitMs === 'number' ? `${cause}; next try in ${Math.ceil(waitMs / 1000)} s` : cause };
 }
 
-/** A string, or a list of content blocks. */
+/** Extracts the text from a string or a list of content blocks. */
 function contentText(content: unknown): string {
   if (!Array.isArray(content)) return text(content);
   return content.map((block) => text(object(block).text) || `[${text(object(block).type)}]`).join('\n');

@@ -1,4 +1,4 @@
-/** Turns the two output streams of one process into transcript entries, in the order in which they arrive. */
+/** Converts an agent process's stdout and stderr into transcript entries, in arrival order. */
 import { StringDecoder } from 'node:string_decoder';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { TranscriptEntry } from './events.ts';
@@ -6,8 +6,8 @@ import { jsonFormat, parseObject, textFormat } from './formats.ts';
 
 export type StreamName = 'stdout' | 'stderr';
 
-const JSON_LINE_MAX = 8 * 1024 * 1024; // a tool result can hold a whole file
-const BLOCK_MAX = 32 * 1024; // adjacent lines of plain text share an entry, so that a flood costs little
+const JSON_LINE_MAX = 8 * 1024 * 1024; // a tool result can contain a whole file
+const BLOCK_MAX = 32 * 1024; // adjacent plain-text lines share one entry, which keeps heavy output cheap
 
 export class Normaliser {
   readonly #json: ReturnType<typeof jsonFormat>;
@@ -15,10 +15,12 @@ export class Normaliser {
   readonly #streams = { stdout: newStream(), stderr: newStream() };
   readonly #entries: TranscriptEntry[] = [];
   #message = '';
-  /** Lines that had to be examined one by one. */
+  /** The number of lines parsed individually, which the caller uses to bound the work. */
   lines = 0;
 
-  /** Paths inside `workspace` are made relative in the text of a call, or its long prefix would be all that a line shows. */
+  /**
+   * Paths inside `workspace` are made relative in tool calls, because the long prefix would otherwise fill the displayed line.
+   */
   constructor(kind: work.AgentSpec['usage'], workspace?: string) {
     this.#text = textFormat(kind);
     this.#json = jsonFormat(kind, {
@@ -62,10 +64,13 @@ export class Normaliser {
     return this.#take();
   }
 
-  /** Returns an unfinished message and unfinished lines of text. Half a JSON line or half a word waits for more, unless `isEnd`. */
+  /**
+   * Returns any unfinished message and unfinished text lines. A partial JSON line or a partial word stays buffered unless `isEnd`
+   * is set.
+   */
   flush(isEnd: boolean): TranscriptEntry[] {
     for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#isText(name)) this.#endLine(name);
-    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret is masked only in one piece
+    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret split across two entries would not be masked
     return this.#take();
   }
 

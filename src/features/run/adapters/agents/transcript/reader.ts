@@ -1,10 +1,13 @@
-/** Reads transcript files, also while they are written. A missing file has no events, and a line that a crash tore is skipped. */
+/**
+ * Reads agent transcript files, including ones that are still being written. A missing file has no events, and a line left
+ * incomplete by a crash is skipped.
+ */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import type { TranscriptEvent } from './events.ts';
 import { parseObject } from './formats.ts';
 
-const RECENT_BYTES = 512 * 1024; // more than the longest event
-const TIME_MAX = 8.64e15; // of a Date
+const RECENT_BYTES = 512 * 1024; // larger than the longest event
+const TIME_MAX = 8.64e15; // the largest timestamp that a `Date` accepts
 
 export class TranscriptReader {
   readonly #path: string;
@@ -15,12 +18,15 @@ export class TranscriptReader {
     this.#offset = offset;
   }
 
-  /** Where the next call continues, in bytes. */
+  /** The byte offset at which the next read starts. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Returns the events that were completed since the last call, within `bytesMax`. Throws when the file exists and cannot be read. */
+  /**
+   * Returns the complete events written since the last call, reading at most `bytesMax` bytes. Throws if the file exists but
+   * cannot be read.
+   */
   read(bytesMax: number = Infinity): TranscriptEvent[] {
     const length = Math.min(bytesMax, sizeOf(this.#path) - this.#offset);
     if (length <= 0) return [];
@@ -38,7 +44,7 @@ export class TranscriptReader {
   }
 }
 
-/** A reader that skips all but the last 512 KiB of what the file holds now. */
+/** Returns a reader that starts 512 KiB before the current end of the file. */
 export function recentReader(path: string): TranscriptReader {
   return new TranscriptReader(path, Math.max(0, sizeOf(path) - RECENT_BYTES));
 }

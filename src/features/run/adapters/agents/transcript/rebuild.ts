@@ -1,11 +1,11 @@
-/** Builds a transcript afterwards from an agent's stored output, for attempts that have no transcript file. */
+/** Reconstructs a transcript from an agent's stored output, for attempts that have no transcript file. */
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { TranscriptEvent } from './events.ts';
 import { Normaliser } from './normaliser.ts';
 import { endEntry } from './recorder.ts';
 import { boundedEntry } from './writer.ts';
 
-/** `output` is stdout followed by stderr. All events get the time `at`, because the output holds no times. */
+/** `output` is stdout followed by stderr. It has no timestamps, so every event gets the time `at`. */
 export function rebuildTranscript(
   kind: work.AgentSpec['usage'],
   output: Buffer,

@@ -9,14 +9,14 @@ import { TranscriptWriter } from './writer.ts';
 
 type AgentActivity = ActivityFunction<work.AgentPayload, work.AgentResult>;
 
-export const TRANSCRIPT_BYTES_MAX: number = 16 * 1024 * 1024; // two thousand tool results of full size
-const LINES_MAX = 250_000; // bounds the parsing of a flood that yields no events
-const TAIL_BYTES = 64 * 1024; // of each stream beyond the limit: an agent says last why it stopped
-const IDLE_MS = 2_000; // after this silence, an unfinished line or message is written as it is
+export const TRANSCRIPT_BYTES_MAX: number = 16 * 1024 * 1024; // about 2,000 tool results of maximum size
+const LINES_MAX = 250_000; // bounds the cost of parsing heavy output that yields no events
+const TAIL_BYTES = 64 * 1024; // kept per stream past the limit, since the final output explains why the agent stopped
+const IDLE_MS = 2_000; // after this much inactivity, an unfinished line or message is written as it is
 
 /**
- * The agent's process is the one that the activity starts with `onStdout`. `mask` hides secrets in decoded text, where a secret
- * that was escaped or split over several lines of the stream is whole again.
+ * Wraps `activity` to record the process that it starts with `onStdout`, which is the agent. `mask` hides secrets. It runs on
+ * decoded text, so it also catches a secret that was escaped or split across lines in the raw stream.
  */
 export function transcribed(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
   return async (payload, io) => {
@@ -67,7 +67,7 @@ export function endEntry({ ended, exitCode, provider, over }: work.AgentResult, 
   return { type: 'end', ok: ended === 'exit' && exitCode === 0 && provider === undefined, text: `${reasons[ended]}${refusal}` };
 }
 
-/** The output of one process. Beyond the limit it is no longer parsed, and only its end is kept. */
+/** Records the output of one process. Once a limit is reached, it stops parsing and keeps only the end of the output. */
 class Recording {
   readonly #newNormaliser: () => Normaliser;
   readonly #writer: TranscriptWriter;
@@ -106,7 +106,7 @@ class Recording {
   }
 }
 
-/** The last bytes of a stream. */
+/** Keeps the last bytes of a stream. */
 class Tail {
   #chunks: Buffer[] = [];
   #bytes = 0;
@@ -119,7 +119,7 @@ class Tail {
     this.#bytes = 2 * TAIL_BYTES;
   }
 
-  /** Starts at a line where it was cut. */
+  /** Returns the last `TAIL_BYTES`, starting at a line boundary if the stream was longer. */
   lines(): Buffer {
     const all = Buffer.concat(this.#chunks);
     if (all.length <= TAIL_BYTES) return all;

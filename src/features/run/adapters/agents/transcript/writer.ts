@@ -1,13 +1,13 @@
 /**
- * Appends events to a transcript file, one JSON line each. Writes are synchronous and unbuffered, so they survive a killed process.
- * A write that fails never throws: the loss is recorded as soon as a write succeeds again.
+ * Appends events to an agent's transcript file, one JSON line each. Writes are synchronous and unbuffered, so they survive a
+ * killed process. A failed write never throws. The loss is recorded with the next successful write.
  */
 import { closeSync, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { TranscriptEntry } from './events.ts';
 
 const MESSAGE_MAX = 64 * 1024;
-const TOOL_TEXT_MAX = 8 * 1024; // results hold whole files, which the repository has too
+const TOOL_TEXT_MAX = 8 * 1024; // results may contain whole files, which are in the repository anyway
 const NAME_MAX = 200;
 
 export class TranscriptWriter {
@@ -18,7 +18,7 @@ export class TranscriptWriter {
   #cause = '';
   /** True when the file may end in the middle of a line. */
   #isTorn = false;
-  /** The size of the file, had every write succeeded. */
+  /** The size that the file would have if every write had succeeded. */
   bytes = 0;
 
   constructor(path: string, mask: (text: string) => string = (text) => text) {
@@ -49,7 +49,7 @@ export class TranscriptWriter {
     try {
       if (this.#file !== null) closeSync(this.#file);
     } catch {
-      // Some file systems report a full disk only now. Readers see that the `end` event is missing.
+      // Some file systems report a full disk only on close. Readers can tell from the missing `end` event.
     }
     this.#file = null;
   }
@@ -64,7 +64,7 @@ export class TranscriptWriter {
   }
 }
 
-/** Masks before it shortens: half a secret would not be recognised. */
+/** Masks secrets and then truncates long fields. The order matters, because a truncated secret would not be recognised. */
 export function boundedEntry(entry: TranscriptEntry, mask: (text: string) => string): TranscriptEntry {
   const { tool, input } = entry;
   return {
