@@ -8,7 +8,7 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 const words = (...lines: readonly string[]): string[] => lines.flatMap((line) => line.split(' '));
 
-/** Below the home directory. */
+/** Relative to the home directory. */
 const IN_HOME = words(
   '.ssh .gnupg .netrc .git-credentials .git-credential-cache .password-store .pki .mozilla .skein',
   '.aws .azure .kube .docker .oci .boto .gsutil .s3cfg .vault-token .terraformrc .terraform.d/credentials.tfrc.json',
@@ -16,39 +16,41 @@ const IN_HOME = words(
   '.bash_history .zsh_history .psql_history .mysql_history .cache/huggingface/token .huggingface/token',
   '.claude .claude.json .claude.json.backup .codex .gemini .qwen .copilot .pi .factory .augment .cursor .continue .aider/oauth-keys.env .aider.conf.yml',
 );
-/** Below XDG_CONFIG_HOME. */
+/** Relative to XDG_CONFIG_HOME. */
 const IN_CONFIG = words(
   'gh hub glab-cli git/credentials gcloud doctl hcloud rclone op sops age helm/registry containers/auth.json',
   'github-copilot claude anthropic cursor/auth.json goose/secrets.yaml google-chrome chromium BraveSoftware',
 );
-/** Below XDG_DATA_HOME. */
+/** Relative to XDG_DATA_HOME. */
 const IN_DATA = words('keyrings kwalletd opencode amp');
-/** Variables that move one of the places above. */
+/** Environment variables that relocate one of the paths above. */
 const MOVED_BY = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
   'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
 const TOKEN_FILES = ['SKEIN_FORGE_TOKEN_FILE', 'LINEAR_API_KEY_FILE'];
-/** Settings of package managers. Offline builds need some of them (mirrors), so they are hidden only when they hold a secret. */
+/**
+ * Package manager settings. Offline builds need some of them, such as mirrors, so a file is hidden only if it contains a secret.
+ */
 const REGISTRIES_IN_HOME = words(
   '.npmrc .yarnrc .yarnrc.yml .bunfig.toml .pypirc .pip/pip.conf .condarc .gem/credentials .bundle/config .m2/settings.xml',
   '.m2/settings-security.xml .gradle/gradle.properties .composer/auth.json .nuget/NuGet/NuGet.Config',
 );
 const REGISTRIES_IN_CONFIG = words('pnpm/rc pnpm/auth.ini pip/pip.conf uv/uv.toml pypoetry/auth.toml composer/auth.json');
-/** `user:password@`, or a user name that is long enough to be a token. */
+/** Matches credentials in a URL: `user:password@`, or a user name long enough to be a token. */
 const IN_URL = String.raw`://(?:[^/\s:@]*:[^/\s@]+|[^/\s:@]{20,})@`;
 const HOLDS_SECRET = new RegExp(
   String.raw`token|passw|secret|_auth\b|authident|api_?key|<master>|^\s*key\s*=|^BUNDLE_\w+__\w+: .+:|${IN_URL}`,
   'im',
 );
 const GIT_HOLDS_SECRET = new RegExp(String.raw`^\s*(?:extraheader|\w*token|\w*pass(?:word)?)\s*=|${IN_URL}`, 'im');
-const SETTINGS_BYTES_MAX = 1024 * 1024; // a larger file is hidden unread
+const SETTINGS_BYTES_MAX = 1024 * 1024; // a larger file is hidden without being read
 
-/** The existing credential files and directories of this user, and those in the git directory of their repository. */
+/** Lists the user's existing credential files and directories, including those in the repository's git directory. */
 export function credentialPaths(env: Env, gitDirectory: string | null): string[] {
   const paths = homes(env).flatMap((home) => [
     ...IN_HOME.map((name) => join(home, name)),
-    // Personal keys for halts and policies.
+    // The user's private keys for signing halts and policies.
     ...namesIn(home).flatMap((name) =>
       name.endsWith('.pem') && holds(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
     ),
@@ -70,8 +72,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
 }
 
 /**
- * The token files of forges and trackers. Only a hidden directory also hides the file that replaces a token while an agent runs.
- * `directory` is null where it cannot be hidden, because it holds the home directory, `repository` or files of the system.
+ * Lists the token files of forges and issue trackers. The parent directory should be hidden too, or a token rotated while an
+ * agent runs would become visible. `directory` is null if it cannot be hidden because it contains the home directory,
+ * `repository` or system files.
  */
 export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
   const needed = [...homes(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map((path) => `${realPath(path) ?? path}/`);
@@ -82,7 +85,9 @@ export function tokenFiles(env: Env, repository: string): { readonly file: strin
   });
 }
 
-/** The user's package manager settings and logins, for the `readable` list of a step that installs dependencies. */
+/**
+ * Lists the user's package manager settings and logins, which a dependency installation needs in its sandbox's `readable` list.
+ */
 export function registryConfiguration(env: Env): string[] {
   const paths = homes(env).flatMap((home) => [
     ...[...REGISTRIES_IN_HOME, '.netrc'].map((name) => join(home, name)),
@@ -94,7 +99,7 @@ export function registryConfiguration(env: Env): string[] {
   );
 }
 
-/** The lines of a settings file that hold no secret: registry and proxy addresses, for example. */
+/** Removes the lines that contain a secret from a settings file. Registry and proxy addresses, for example, are kept. */
 export function withoutSecrets(text: string): string {
   return text
     .split('\n')
@@ -106,7 +111,7 @@ function bases(moved: string | undefined, usual: string): string[] {
   return moved !== undefined && isAbsolute(moved) && moved !== usual ? [moved, usual] : [usual];
 }
 
-/** HOME, and the account's own home directory where HOME points elsewhere: ssh reads that one. */
+/** Returns HOME, plus the account's home directory if that differs, because ssh reads the latter. */
 function homes(env: Env): string[] {
   const home = env.HOME ?? homedir();
   try {
@@ -122,6 +127,6 @@ function holds(path: string, pattern: RegExp): boolean {
   try {
     return entry.size > SETTINGS_BYTES_MAX || pattern.test(readFileSync(path, 'utf8'));
   } catch {
-    return false; // the program cannot read it either
+    return false; // then the sandboxed program cannot read it either
   }
 }

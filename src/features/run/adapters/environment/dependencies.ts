@@ -1,9 +1,12 @@
 /**
- * Installed dependencies in a clone, without a download and without a copy of the whole tree: the clone gets a `node_modules`
- * of its own whose entries are links to the user's packages. What a link in the user's `node_modules` says about the repository
- * itself (workspace siblings) is said about the clone instead, so that a check sees the change and not the user's files.
- * Node resolves modules from real paths: a package that itself needs a sibling would find the user's, so those few packages are
- * copied. It never writes into the user's tree; a throwaway layer or a private copy keeps others from doing so through a link.
+ * Gives a clone its `node_modules` without downloading or copying the whole tree: the clone gets its own directory, whose entries
+ * are symbolic links to the user's installed packages.
+ *
+ * Links to the repository's own workspace packages ("siblings") are redirected into the clone, so that checks see the change
+ * rather than the user's files. Node resolves modules from real paths, so a linked package that depends on a sibling would load
+ * the user's version. Those few packages are copied instead.
+ *
+ * This file never writes to the user's tree. A throwaway overlay or a private copy stops programs from doing so through a link.
  */
 import { createHash } from 'node:crypto';
 import { type Dirent, mkdirSync, realpathSync } from 'node:fs';
@@ -28,29 +31,36 @@ import { projectFiles } from './install/files.ts';
 import { type PrivateCopies, TOOL_CACHES } from './private-copies.ts';
 
 export interface Provided {
-  /** Directories (relative to the top) that got a `node_modules`. */
+  /** The directories, relative to the repository root, that received a `node_modules`. */
   readonly directories: readonly string[];
   readonly links: number;
-  /** Packages copied because they need a workspace sibling. */
+  /** Packages that were copied instead of linked. */
   readonly copied: readonly string[];
-  /** What a person should know: links that leave the repository, packages too big to copy. */
+  /** Warnings for the user, about links that leave the repository and packages too large to copy. */
   readonly notes: readonly string[];
 }
 
-/** Package stores inside node_modules whose links say where siblings are. */
+/** Package stores inside `node_modules`. They may contain links to siblings. */
 const STORES = new Set(['.pnpm', '.bun', '.store']);
-/** Shared settings of ESLint give patterns relative to where they really lie: through a link every file is outside, and ignored. */
+/**
+ * Shared ESLint configs must be copied too. Their patterns are relative to their real location, so through a link every file
+ * would be ignored.
+ */
 const PLACED = /(?:^|[/+])eslint-config(?:-|@|$)/;
-/** A sibling-dependent package is nearly always a plugin of some kilobytes. */
+/** A generous limit: a package that depends on a sibling is nearly always a plugin of a few kilobytes. */
 const COPY_BYTES_MAX = 32 * 1024 * 1024;
-/** Small launchers of pnpm and bun hold absolute paths. */
+/** Files in `.bin` up to this size are treated as pnpm or bun launcher scripts, whose absolute paths must be rewritten. */
 const LAUNCHER_BYTES_MAX = 64 * 1024;
 
 /**
- * `links` is a directory on the same disk, kept between clones (`places.prepared`): a link that was made once is hard-linked
- * from there. A symbolic link cannot be edited, so nothing is shared that could be written to; making an inode can cost a busy
- * disk fifty times what a hard link costs. `packages`: the directories to provide for; default: all that hold a package.json.
- * With `copies`, the links lead to the clone's private copies instead of `source`.
+ * Links the packages installed in `source` into `clone`.
+ *
+ * `links` is a cache directory on the same disk, shared between clones (`places.prepared`). Each symbolic link is created once
+ * and then hard-linked from there, because creating an inode can cost fifty times as much on a busy disk. Symbolic links are
+ * immutable, so sharing them is safe.
+ *
+ * `packages` lists the directories to handle, by default all with a package.json. With `copies`, the links point to the clone's
+ * private copies instead of `source`.
  */
 export async function provide(
   clone: string,
@@ -59,17 +69,18 @@ export async function provide(
   packages?: readonly string[],
   copies?: PrivateCopies,
 ): Promise<Provided> {
-  const made = process.platform === 'linux' && copies === undefined ? links : null; // no two clones share a link to a copy
+  // Links to private copies are never shared between clones.
+  const made = process.platform === 'linux' && copies === undefined ? links : null;
   const job = new Job(realpathSync.native(clone), realpathSync.native(source), made, copies);
   if (links !== null) mkdirSync(links, { recursive: true });
   const wanted = (packages ?? packageDirectories(await projectFiles(job.clone))).toSorted();
-  // The final slash follows a link, and finds nothing but a directory.
+  // The trailing slash follows a symbolic link and matches only a directory.
   const directories = wanted.filter((directory) => entryAt(join(job.source, directory, 'node_modules/')) !== null);
   for (const directory of directories) await job.directory(directory);
   return { directories, links: job.links, copied: job.copied.toSorted(), notes: job.notes };
 }
 
-/** The top, and the directories among `files` that hold a package.json. */
+/** Returns the root ('') and every directory in `files` that contains a package.json. */
 export function packageDirectories(files: readonly string[]): string[] {
   return ['', ...files.flatMap((path) => /^(.*)\/package\.json$/.exec(path)?.[1] ?? [])];
 }
@@ -80,13 +91,19 @@ class Job {
   links = 0;
   readonly copied: string[] = [];
   readonly notes: string[] = [];
-  /** Links made before, by the hash of what they say; null = every link is made anew. */
+  /** The cache of symbolic links, named by the hash of their target. If null, every link is created from scratch. */
   readonly #made: string | null;
-  /** Names that mean a package of this repository, and names of packages that need one; the top comes first, nested ones see it. */
+  /**
+   * Names of the siblings, and (in the next field) of the packages that depend on one. The root is processed first, so nested
+   * directories see its entries.
+   */
   readonly #siblings = new Set<string>();
   readonly #near = new Set<string>();
   readonly #copies: PrivateCopies | undefined;
-  /** The `node_modules` that is being provided, and the one that links to its packages lead into. */
+  /**
+   * The source `node_modules` being processed, and the directory that links to its packages point into (itself, or a private
+   * copy).
+   */
   #modules = { from: '', to: '' };
 
   constructor(clone: string, source: string, made: string | null, copies?: PrivateCopies) {
@@ -128,18 +145,18 @@ class Job {
     return this.installed(here, there);
   }
 
-  /** Links to an entry of the `node_modules` that is being provided. */
+  /** Creates a link at `destination` to an entry of the source `node_modules`, or to its private copy. */
   installed(here: string, there: string): Promise<void> {
     return this.point(this.#modules.to + here.slice(this.#modules.from.length), there);
   }
 
-  /** Re-makes a link: inside the repository it points into the clone, elsewhere to where it pointed. */
+  /** Recreates a symbolic link. A target inside the repository is redirected into the clone, and any other target is kept. */
   async link(here: string, there: string): Promise<void> {
     const target = await readlink(here);
     const goal = resolve(dirname(here), target);
     if (within(goal, this.source)) {
       const inClone = join(this.clone, relative(this.source, goal));
-      // `node_modules/x -> .pnpm/...` and siblings alike: the same place, in the clone.
+      // Both store links (`node_modules/x -> .pnpm/...`) and sibling links point to the same relative path in the clone.
       await this.point(inClone, there, relative(dirname(there), inClone));
       return;
     }
@@ -158,9 +175,9 @@ class Job {
     const made = this.#made === null ? null : join(this.#made, createHash('sha256').update(text).digest('hex').slice(0, 32));
     if (made === null) return symlink(text, there);
     try {
-      await link(made, there); // on Linux this names the symbolic link itself
+      await link(made, there); // on Linux this hard-links the symbolic link itself, not its target
     } catch {
-      // Not made yet, made too often (65,000 names), or on another disk.
+      // The link is not cached yet, has reached the limit of 65,000 hard links, or is on another disk.
       await symlink(text, there);
       await link(there, made).catch(() => undefined);
     }
@@ -182,7 +199,10 @@ class Job {
     );
   }
 
-  /** `.pnpm`: one directory per package version, with `node_modules/<package>` and links to what it needs beside it. */
+  /**
+   * Recreates a store such as `.pnpm`. It has one directory per package version, which contains `node_modules/<package>` and
+   * links to that package's dependencies.
+   */
   async store(here: string, there: string): Promise<void> {
     await mkdir(there);
     const entries = (await list(here)).filter((entry) => entry.name !== 'node_modules');
@@ -203,7 +223,7 @@ class Job {
     }
   }
 
-  /** Links are re-made, real packages copied. */
+  /** Recreates a `node_modules` inside a store: links are recreated and real packages are copied. */
   async members(from: string, to: string): Promise<void> {
     for (const entry of await list(from)) {
       const here = join(from, entry.name);
@@ -217,7 +237,9 @@ class Job {
     }
   }
 
-  /** Store directories from which a sibling can be reached by following links. */
+  /**
+   * Returns the store entries that must be copied: ESLint configs, and entries whose links lead to a sibling, directly or not.
+   */
   async storeNeeding(store: string, entries: readonly Dirent[]): Promise<Set<string>> {
     const needs = new Map<string, Set<string>>();
     const near = new Set<string>();
@@ -247,7 +269,10 @@ class Job {
     return near;
   }
 
-  /** Packages of a flat node_modules that need a sibling, directly or through others. */
+  /**
+   * Returns the packages of a flat `node_modules` that must be copied: ESLint configs, and direct or indirect dependents of a
+   * sibling.
+   */
   async needing(from: string, entries: readonly Dirent[]): Promise<Set<string>> {
     const siblings = this.#siblings;
     const packages: [name: string, path: string][] = [];
@@ -307,7 +332,7 @@ class Job {
   }
 }
 
-/** Adds everything that reaches a member of `near`. */
+/** Adds to `dependents` every package that depends, directly or not, on one of its members. */
 function closure(needs: ReadonlyMap<string, ReadonlySet<string>>, near: Set<string>): void {
   const users = new Map<string, string[]>();
   for (const [name, own] of needs) for (const needed of own) users.set(needed, [...(users.get(needed) ?? []), name]);
@@ -320,7 +345,7 @@ function closure(needs: ReadonlyMap<string, ReadonlySet<string>>, near: Set<stri
     }
 }
 
-/** npm writes every installed manifest's dependencies into one file: one read instead of hundreds. */
+/** Reads the dependencies of all installed packages from npm's hidden lock file, which takes one read instead of hundreds. */
 async function hiddenLock(nodeModules: string): Promise<Map<string, string[]> | null> {
   try {
     const lock = JSON.parse(await readFile(join(nodeModules, '.package-lock.json'), 'utf8')) as {
@@ -349,7 +374,7 @@ function dependencyNames(manifest: Readonly<Record<string, unknown>>): string[] 
   return ['dependencies', 'peerDependencies', 'optionalDependencies'].flatMap((field) => Object.keys(manifest[field] ?? {}));
 }
 
-/** Bytes below a directory; stops counting above `max`. */
+/** Returns the total size of the files in a directory. Stops counting above `max`. */
 async function bytesBelow(directory: string, max: number): Promise<number> {
   let bytes = 0;
   const open = [directory];
@@ -370,8 +395,8 @@ async function list(directory: string): Promise<Dirent[]> {
 }
 
 /**
- * Directories outside the repository that links in its top `node_modules` lead to (a linked package, a store, a parent's
- * `node_modules`): what a program needs to see besides the repository itself. Each is cut after its last `node_modules`.
+ * Lists the directories outside the repository that links in its root `node_modules` point to, such as a linked package, a store
+ * or a parent's `node_modules`. A sandboxed program needs access to them. Each path is truncated after its last `node_modules`.
  */
 export async function linkedOutside(repository: string): Promise<string[]> {
   const top = await realpath(repository);
@@ -381,7 +406,7 @@ export async function linkedOutside(repository: string): Promise<string[]> {
       const path = join(directory, entry.name);
       if (entry.isDirectory() && entry.name.startsWith('@')) await visit(path);
       if (!entry.isSymbolicLink()) continue;
-      const target = await realpath(path).catch(() => null); // a broken link leads nowhere
+      const target = await realpath(path).catch(() => null); // skip dangling links
       if (target === null || target === top || target.startsWith(top + sep)) continue;
       const at = target.lastIndexOf(`${sep}node_modules${sep}`);
       outside.add(at < 0 ? target : target.slice(0, at + `${sep}node_modules`.length));

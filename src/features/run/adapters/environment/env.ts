@@ -1,7 +1,7 @@
 /**
- * The environment of agents and checks: a short list of names that programs need to work, the user's PATH and Node, places of
- * its own for everything that is written, and nothing that opens a door. What is not on the list does not pass; a secret passes
- * only by name (`passEnv`).
+ * Builds the environment for agents and checks. It contains an allowlist of variables that programs need, the user's PATH and
+ * Node, and private directories for temporary files and caches. Other variables are withheld, and a secret is passed only if the
+ * user names it (`passEnv`).
  */
 import { createServer } from 'node:net';
 import { existsSync } from 'node:fs';
@@ -11,41 +11,41 @@ import { basename, delimiter, dirname, isAbsolute, join, sep } from 'node:path';
 export interface ChildEnv {
   /** The user's environment. */
   readonly from: Readonly<Record<string, string | undefined>>;
-  /** An existing directory of this execution alone: TMPDIR, caches, HOME-like state. */
+  /** An existing directory private to this execution, used for TMPDIR, caches and state. */
   readonly temp: string;
-  /** A port that was free when it was asked for. */
+  /** A port that was free when it was allocated. */
   readonly port: number;
-  /** Names the user gave back with `--pass-env`. */
+  /** Variables that the user allowed with `--pass-env`. */
   readonly passEnv?: readonly string[];
-  /** Put before PATH: `node_modules/.bin` of the clone, a virtual environment. */
+  /** Directories to prepend to PATH, such as the clone's `node_modules/.bin` or a virtual environment. */
   readonly bins?: readonly string[];
-  /** Added last: what a language needs (VIRTUAL_ENV, PYTHONPATH, CARGO_TARGET_DIR). */
+  /** Language-specific variables, applied last (VIRTUAL_ENV, PYTHONPATH, CARGO_TARGET_DIR). */
   readonly extra?: Readonly<Record<string, string>>;
 }
 
 const ALLOWED = new Set([
   'HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG', 'LANGUAGE', 'TZ', 'COLUMNS',
-  'TERM', // as the user has it: with `dumb`, Node's readline ignores keys, and tests of prompts fail
-  // where installed language tools are found; none of them holds a credential
+  'TERM', // kept because with `dumb`, Node's readline ignores keys and tests of prompts fail
+  // Locations of installed language tools. None of these contains a credential.
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
   'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'RUSTUP_AUTO_INSTALL', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
   'GRADLE_USER_HOME',
-  // certificates and libraries of systems that keep them elsewhere
+  // Certificates and libraries, on systems that keep them in non-standard locations.
   'SSL_CERT_FILE', 'SSL_CERT_DIR', 'NODE_EXTRA_CA_CERTS', 'LD_LIBRARY_PATH', 'DYLD_FALLBACK_LIBRARY_PATH', 'NIX_PATH', 'NIX_SSL_CERT_FILE', 'LOCALE_ARCHIVE',
 ]); // prettier-ignore
 
-/** Settings of compilers, which decide whether a project builds on this machine. */
+/** Compiler settings, which can determine whether a project builds on this machine. */
 const TOOLCHAIN = [
   'CC', 'CXX', 'AR', 'CFLAGS', 'CXXFLAGS', 'CPPFLAGS', 'LDFLAGS', 'CPATH', 'LIBRARY_PATH', 'PKG_CONFIG_PATH', 'SDKROOT', 'CONDA_PREFIX',
   'CGO_ENABLED', 'CGO_CFLAGS', 'CGO_LDFLAGS', 'GOFLAGS', 'GOEXPERIMENT', 'GOTOOLCHAIN', 'RUSTFLAGS',
 ]; // prettier-ignore
 
-/** The user's settings that reach a check without being named and can change its verdict. */
+/** Returns, as `NAME=value`, the user's settings that reach a check implicitly and can change its result. */
 export function toolchainSettings(from: ChildEnv['from']): string[] {
   return [...TOOLCHAIN, 'PYTHONPATH'].flatMap((name) => (from[name] === undefined ? [] : `${name}=${from[name]}`));
 }
 
-/** Names that never pass by a pattern, whatever list they are on: only `passEnv` names them. */
+/** Names that look like secrets. They are withheld even if an allowlist matches, and pass only through `passEnv`. */
 const SECRET =
   /(?:^|_)(?:TOKEN|SECRET|SECRETS|KEY|KEYS|APIKEY|PASS|PASSWD|PASSWORD|PASSPHRASE|CREDENTIAL|CREDENTIALS|AUTH|COOKIE|SESSION|PRIVATE|DSN|PAT|JWT|CERT_KEY)(?:$|_)|^(?:AWS|AZURE|GCP|GOOGLE|GH|GITHUB|GITLAB|NPM|ANTHROPIC|OPENAI|GEMINI|MISTRAL|HF|SSH|GPG|GNUPG|VAULT|DOCKER|KUBE|PG|MYSQL|REDIS|DATABASE|MONGO)(?:$|_)|TOKEN$|SECRET$|PASSWORD$|APIKEY$/i;
 
@@ -53,7 +53,9 @@ export function isSecretName(name: string): boolean {
   return SECRET.test(name);
 }
 
-/** Loads code into every Node process: never passed, not even by name of a wrapper. */
+/**
+ * Variables that can inject code into child processes or leak the state of a parent tool. Never passed, even through `passEnv`.
+ */
 const NEVER =
   /^(?:npm_|NODE_OPTIONS$|NODE_PATH$|NODE_TEST_CONTEXT$|NODE_CHANNEL_|VITEST|JEST_WORKER_ID$|INIT_CWD$|GIT_|LD_PRELOAD$|DYLD_INSERT_LIBRARIES$|BASH_ENV$|ENV$|PYTHONSTARTUP$)/i;
 
@@ -70,7 +72,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
   }
   env.HOME ??= homedir();
   env.LANG ??= 'C.UTF-8';
-  // npm's cache is keyed by registry address. One with a login in it stays out.
+  // Pass the registry URL, because npm's cache is keyed by it, unless the URL may contain credentials.
   const registry = from.npm_config_registry ?? from.NPM_CONFIG_REGISTRY ?? '';
   if (/^https?:\/\/[^@?]+$/.test(registry)) env.npm_config_registry = registry;
   const cache = join(temp, 'cache');
@@ -85,7 +87,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
     XDG_STATE_HOME: join(temp, 'state'),
     npm_config_cache: join(cache, 'npm'),
     npm_config_update_notifier: 'false',
-    PYTHONDONTWRITEBYTECODE: '1', // the user's installed packages are read where they are
+    PYTHONDONTWRITEBYTECODE: '1', // the user's installed packages are read in place and must not be modified
     GOCACHE: env.GOCACHE ?? join(cache, 'go-build'), // build-caches.ts replaces this default with a warm cache
     GIT_TERMINAL_PROMPT: '0',
     ...installedBelowCache(from),
@@ -94,7 +96,10 @@ export function childEnv(options: ChildEnv): Record<string, string> {
   return env;
 }
 
-/** Tools that a user's own cache directory holds: moving the cache must not lose them. */
+/**
+ * Points tools at their existing installations in the user's cache directory, which redirecting XDG_CACHE_HOME would otherwise
+ * hide.
+ */
 function installedBelowCache(from: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const cache = from.XDG_CACHE_HOME ?? join(from.HOME ?? homedir(), '.cache');
   const places: Record<string, string> = {};
@@ -109,15 +114,16 @@ function installedBelowCache(from: Readonly<Record<string, string | undefined>>)
 }
 
 /**
- * The PATH that the user's own shell has: without the `node_modules/.bin` directories that `npx` and `npm run` put in front
- * (they would show the user's copy of a workspace package instead of the clone's), without relative entries.
+ * Returns the user's PATH without relative entries and without the `node_modules/.bin` directories that `npx` and `npm run`
+ * prepend. Those would expose the user's copy of a workspace package instead of the clone's.
  */
 export function userPath(from: Readonly<Record<string, string | undefined>>, node: string = process.execPath): string {
   const kept = (from.PATH ?? '/usr/local/bin:/usr/bin:/bin')
     .split(delimiter)
     .filter((entry) => isAbsolute(entry) && !isPackageBin(entry));
   const unique = [...new Set(kept)];
-  if (!unique.some((entry) => existsSync(join(entry, 'node')))) unique.push(dirname(node)); // a machine whose only Node came with us
+  // No Node on PATH, so use the one that runs Skein.
+  if (!unique.some((entry) => existsSync(join(entry, 'node')))) unique.push(dirname(node));
   return unique.join(delimiter);
 }
 
@@ -128,7 +134,7 @@ function isPackageBin(entry: string): boolean {
   );
 }
 
-/** A port that nobody listens on now. Another process may take it before the child does: a port is a wish, not a lease. */
+/** Returns a port that is free now. It is not reserved, so another process may take it before the child does. */
 export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -8,7 +8,10 @@ import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { entryAt } from '../../../../runtime/embedded/paths.ts';
 import { listFiles, versionFiles } from './ignored.ts';
 
-/** The ignored files that a glob, a file name or a directory name matches, relative to the repository. Never Skein's own. */
+/**
+ * Lists the git-ignored files that match a glob, file name or directory name, relative to the repository. Excludes Skein's own
+ * files.
+ */
 export async function ignoredMatching(repository: string, pattern: string): Promise<string[]> {
   const glob = posix.normalize(pattern).replace(/\/$/, '');
   const listed = await listFiles(repository, [
@@ -19,7 +22,7 @@ export async function ignoredMatching(repository: string, pattern: string): Prom
     `:(glob)${glob}`,
     `:(glob)${glob}/**`,
   ]);
-  // `**/.env` means the user's files, not those that some package ships.
+  // `**/.env` means the user's files, not those shipped inside a package.
   const skipped = glob.includes('node_modules') ? /(?:^|\/)\.skein\// : /(?:^|\/)(?:\.skein|node_modules)\//;
   const paths = listed.filter((path) => !skipped.test(path));
   const found = await Promise.all(paths.map((path) => stat(join(repository, path)).catch(() => null)));
@@ -28,7 +31,10 @@ export async function ignoredMatching(repository: string, pattern: string): Prom
 
 const listings = new WeakMap<work.Access, Promise<readonly string[]>>();
 
-/** The granted files, relative to the repository. They are listed once for each `access` object; their content is read at each use. */
+/**
+ * Returns the files that `sandbox.files` grants, relative to the repository. The list is cached per `access` object, but the
+ * contents are not.
+ */
 export function grantedFiles(repository: string, access: work.Access | undefined): Promise<readonly string[]> {
   if (access === undefined || access.files.length === 0) return Promise.resolve([]);
   const listing =
@@ -44,7 +50,7 @@ export function grantedFiles(repository: string, access: work.Access | undefined
   return listing;
 }
 
-/** Call it before any program runs in `tree`. A file that the tree already has is left as it is. */
+/** Copies the files into `tree`, without overwriting existing ones. Call it before any program runs there. */
 export async function copyGrantedFiles(repository: string, tree: string, access: work.Access | undefined): Promise<void> {
   const generated = (await presentVersionFiles(repository)).filter((path) => entryAt(dirname(join(tree, path))) !== null);
   for (const path of [...(await grantedFiles(repository, access)), ...generated]) {
@@ -56,7 +62,7 @@ export async function copyGrantedFiles(repository: string, tree: string, access:
   }
 }
 
-/** Changes when a granted file does; '' without any. Part of a verdict's key. */
+/** Hashes the copied files for the cache key of a check verdict. Returns '' if there are none. */
 export async function grantedFilesStamp(repository: string, access: work.Access | undefined): Promise<string> {
   const paths = [...(await grantedFiles(repository, access)), ...(await presentVersionFiles(repository))];
   if (paths.length === 0) return '';

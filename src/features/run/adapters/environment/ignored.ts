@@ -1,24 +1,25 @@
 /**
- * Files that are in the user's tree and in no fresh clone because git ignores them: the usual reason why a check is green for
- * the user and red in a clone. Apart from version files, they are copied only when the user names them (granted-files.ts).
+ * Finds git-ignored files that exist in the user's working tree but not in a fresh clone. They are the usual reason why a check
+ * passes for the user and fails in a clone. Apart from generated version files, they are copied only if the user names them
+ * (granted-files.ts).
  */
 import { lstat, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { direct, type Exec } from '../../../../runtime/embedded/exec.ts';
 
 export interface IgnoredFile {
-  /** Relative to the top; directories end in `/`. */
+  /** Relative to the repository root. Directories end in `/`. */
   readonly path: string;
-  /** True for what looks like credentials: it is named only so that a person can decide. */
+  /** True if the name suggests credentials. Such a file is listed only so that the user can decide about it. */
   readonly secret: boolean;
 }
 
-/** Provided otherwise, or written by tools while they run. */
+/** Paths not worth reporting, because Skein provides them another way or tools generate them. */
 const NOISE =
   /(?:^|\/)(?:node_modules|\.venv|venv|__pycache__|\.pytest_cache|\.mypy_cache|\.ruff_cache|\.tox|\.git|\.idea|\.vscode|coverage|\.nyc_output|\.cache|\.turbo|\.next\/cache|target|\.DS_Store|Thumbs\.db)\/?$|\.(?:log|pyc|tsbuildinfo|swp|lcov)$|~$|(?:^|\/)\.skein\//;
 const SECRET =
   /^\.env(?:\..+)?$|^\.npmrc$|^\.netrc$|\.(?:pem|key|p12|pfx|keystore|jks)$|credential|secret|^id_(?:rsa|ed25519|ecdsa)/i;
-/** Enough to recognise what is missing; a list longer than this is not read by anyone. */
+/** Enough for the user to recognise what is missing. */
 const FILES_MAX = 50;
 
 export async function missingIgnored(
@@ -42,7 +43,7 @@ export async function missingIgnored(
     .map((path) => ({ path, secret: SECRET.test(basename(path)) }));
 }
 
-/** What a person is told when checks are red in the clone alone. */
+/** Formats the hint shown when checks fail only in the clone. */
 export function aboutMissing(ignored: readonly IgnoredFile[]): string {
   if (ignored.length === 0) return '';
   const shown = ignored.slice(0, 8).map((file) => file.path);
@@ -50,15 +51,19 @@ export function aboutMissing(ignored: readonly IgnoredFile[]): string {
   return `a fresh clone has no git-ignored files; your working tree has ${shown.join(', ')}${more}. If a check needs one, name it under \`sandbox.files\` or create it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
 }
 
-/** Written at installation from git's tags or the tool's own version, so no change to the code makes a copy stale. */
+/** Files generated at install time from git tags or a tool's version, so a code change cannot make a copy stale. */
 const VERSION_FILE = /(?:^|\/)(?:_{0,2}(?:scm_)?version_{0,2}\.(?:pyi?|[cm]?[jt]s|go)|next-env\.d\.ts)$/;
 const VERSION_BYTES_MAX = 16 * 1024;
 const NAMES_SECRET = /token|secret|passw|credential|(?:api|access|private)[ _-]?key|:\/\/[^/\s]+@/i;
-/** A run asks for every checkout, and a server outlives the user's next installation. */
+/**
+ * How long a listing is cached. A run needs it for every checkout, but a long-lived server must notice the user's next install.
+ */
 const LISTING_MS = 60_000;
 const versionListings = new Map<string, { readonly at: number; readonly paths: Promise<string[]> }>();
 
-/** Generated version files such as `_version.py` that a `.gitignore` names, outside ignored directories. */
+/**
+ * Lists generated version files, such as `_version.py`, that a `.gitignore` matches and that are not inside an ignored directory.
+ */
 export function versionFiles(top: string): Promise<readonly string[]> {
   for (const [key, { at }] of versionListings) if (performance.now() - at > LISTING_MS) versionListings.delete(key);
   if (!versionListings.has(top)) versionListings.set(top, { at: performance.now(), paths: listVersionFiles(top) });
@@ -66,7 +71,7 @@ export function versionFiles(top: string): Promise<readonly string[]> {
 }
 
 async function listVersionFiles(top: string): Promise<string[]> {
-  // Not the user's private ignore rules: a checkout lacks them, and would take the copy for part of a change.
+  // Use only `.gitignore` files. A checkout lacks the user's private ignore rules, and would treat the copy as part of a change.
   const options = ['--others', '--ignored', '--exclude-per-directory=.gitignore', '--directory'];
   const listed = await listFiles(top, options).catch((): string[] => []);
   const directories = listed.filter((path) => path.endsWith('/'));
@@ -81,9 +86,9 @@ async function listVersionFiles(top: string): Promise<string[]> {
   return found;
 }
 
-const LIST_BYTES_MAX = 512 * 1024 * 1024; // five million paths
+const LIST_BYTES_MAX = 512 * 1024 * 1024; // about five million paths
 
-/** `git ls-files` in the user's working tree, with the user's own ignore rules. Rejects when git fails. */
+/** Runs `git ls-files` in the user's working tree with the user's git configuration. Rejects if git fails. */
 export async function listFiles(top: string, options: readonly string[]): Promise<string[]> {
   const inherited = Object.entries(process.env).filter(
     (pair): pair is [string, string] => pair[1] !== undefined && !/^GIT_(?!CONFIG)/.test(pair[0]),

@@ -1,4 +1,7 @@
-/** What a child process finds around it. */
+/**
+ * Entry point for preparing the environment of agents and checks: environment variables, installed dependencies and git-ignored
+ * files.
+ */
 export { aboutMissing, type IgnoredFile, missingIgnored } from './ignored.ts';
 export { type ChildEnv, childEnv, freePort, isSecretName, toolchainSettings, userPath } from './env.ts';
 export { dependencyStamp, type LanguageEnv, languageEnv } from './languages.ts';

@@ -1,4 +1,7 @@
-/** Rust crates. Cargo builds exactly what the manifest and lock file ask for, so the only question is whether its cache has that. */
+/**
+ * Provides Rust crates for a checkout whose Cargo manifests differ from the user's. Cargo builds exactly what the manifest and
+ * lock file specify, so crates are downloaded, into a separate CARGO_HOME, only if the user's cache lacks them.
+ */
 import { existsSync } from 'node:fs';
 import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +20,7 @@ export const provideCargo: Installer = async (request) => {
   const roots: string[] = [];
   for (const root of directories.filter((each) => !directories.some((other) => other !== each && isBelow(each, other)))) {
     const settings = await Promise.all(['config.toml', 'config'].map((name) => textAt(clone, join(root, '.cargo', name))));
-    if (!/^\s*(directory|local-registry)\s*=/m.test(settings.join('\n'))) roots.push(root); // else its crates are vendored
+    if (!/^\s*(directory|local-registry)\s*=/m.test(settings.join('\n'))) roots.push(root); // skip projects with vendored crates
   }
   const key = keyOf(['cargo', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
@@ -30,7 +33,7 @@ export const provideCargo: Installer = async (request) => {
   const home = request.env.CARGO_HOME ?? join(homeOf(request), '.cargo');
   for (const root of roots.filter((each) => changed.some((path) => isBelow(path, each)))) {
     const host = /^host: (\S+)/m.exec((await runTool(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
-    if (host === undefined) return {}; // the checks report a missing cargo, and any error that is not about the cache
+    if (host === undefined) return {}; // the checks will report a missing cargo, and any error unrelated to the cache
     const { ok, output } = await fetchCrates(request, root, {
       argv: ['--offline', '--target', host],
       caches: [home],
@@ -54,7 +57,10 @@ export const provideCargo: Installer = async (request) => {
   return {};
 };
 
-/** Runs outside the checkout, whose .cargo/config.toml could name a program, and leaves its lock file as it was. */
+/**
+ * Runs `cargo fetch` from outside the checkout, whose .cargo/config.toml could name a program to run. Restores the lock file
+ * afterwards.
+ */
 async function fetchCrates(request: Installing, root: string, tool: Tool): Promise<ToolResult> {
   const lock = join(request.clone, root, 'Cargo.lock');
   const before = await bytesAt(request.clone, join(root, 'Cargo.lock'));

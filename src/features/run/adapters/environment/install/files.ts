@@ -1,4 +1,7 @@
-/** Reads the manifests of a checkout, which an agent wrote: only regular files, and never through a link that leaves it. */
+/**
+ * Helpers for reading a checkout's dependency manifests. An agent may have written them, so only regular files are read, and
+ * never through a link that leaves the checkout.
+ */
 import { type Dirent, readdirSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
@@ -11,10 +14,10 @@ export type Table = Readonly<Record<string, unknown>>;
 export const table = (value: unknown): Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
 
-/** '' for a path at the top. */
+/** Returns the parent directory, or '' for a path at the root. */
 export const parentOf = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
 
-/** null when there is no such file. `top` is a real path. */
+/** Reads a file under `top`, which must have its symbolic links resolved. Returns null if there is no such file. */
 export async function bytesAt(top: string, path: string): Promise<Buffer | null> {
   try {
     const real = realPath(join(top, path));
@@ -24,7 +27,7 @@ export async function bytesAt(top: string, path: string): Promise<Buffer | null>
   }
 }
 
-/** With LF line ends and no byte order mark, so that a checkout and a working tree compare equal. */
+/** Reads a file as text with LF line endings and no byte order mark, so that a checkout and a working tree compare equal. */
 export async function textAt(top: string, path: string): Promise<string | null> {
   return (
     (await bytesAt(top, path))
@@ -34,7 +37,7 @@ export async function textAt(top: string, path: string): Promise<string | null> 
   );
 }
 
-/** null unless the text is a JSON object. */
+/** Returns null unless the text is a JSON object. */
 export function parseObject(text: string | null): Table | null {
   try {
     const value: unknown = JSON.parse(text ?? '');
@@ -44,27 +47,28 @@ export function parseObject(text: string | null): Table | null {
   }
 }
 
-/** The checkout's files whose path matches, without sample projects among test data and vendored code. */
+/** Lists the checkout's files that match `name`, excluding test fixtures and vendored code. */
 export function manifestsIn({ files }: Installing, name: RegExp): string[] {
   return files.filter((path) => name.test(path) && !/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor|third_party)\//.test(path));
 }
 
-/** Those of `paths` whose text differs from that in the user's working tree. */
+/** Returns the `paths` whose text differs between the checkout and the user's working tree. */
 export async function differing({ clone, repository }: Installing, paths: readonly string[]): Promise<string[]> {
   const same = await Promise.all(paths.map(async (path) => (await textAt(clone, path)) === (await textAt(repository, path))));
   return paths.filter((_, at) => !same[at]);
 }
 
-/** Projects that lie deeper, or beyond this many directories, are not looked for. */
+/** Limits on the search for projects: the directory depth and the number of directories. */
 const DEPTH_MAX = 5;
 const DIRECTORIES_MAX = 20_000;
 
-/** The files of a checkout among which its manifests are looked for, sorted. */
+/** Lists a checkout's files, sorted, for the manifest search. Skips `node_modules` and `.git`. */
 export async function projectFiles(top: string): Promise<string[]> {
   const files: string[] = [];
   const queue = [{ directory: '', depth: 0 }];
   for (const [at, { directory, depth }] of queue.entries()) {
-    // Synchronous calls cost a quarter of the CPU time, and every checkout is walked.
+    // Synchronous reads take a quarter of the CPU time, which matters because every checkout is walked. Yield periodically
+    // instead.
     if (at % 100 === 99) await setImmediate();
     for (const entry of entriesIn(join(top, directory))) {
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;

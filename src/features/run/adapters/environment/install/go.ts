@@ -1,4 +1,7 @@
-/** Go modules. The go command uses exactly the versions in go.mod, so the only question is whether the module cache has them. */
+/**
+ * Provides Go modules for a checkout whose Go manifests differ from the user's. The go command uses exactly the versions in
+ * go.mod, so modules are downloaded, into a separate module cache, only if the user's cache lacks them.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { differing, manifestsIn, parentOf, textAt } from './files.ts';
@@ -43,7 +46,7 @@ export const provideGo: Installer = async (request) => {
     });
     const [cache = '', proxy = ''] = settings.stdout.split('\n');
     const installation = await installOnce(request, key, async (directory) => {
-      // The user's cache serves as the first proxy. All modules of the tree are fetched, since the new cache replaces it.
+      // Use the user's cache as the first proxy. Fetch every module in the tree, because the new cache replaces the user's.
       const env = {
         ...local,
         GOMODCACHE: directory,

@@ -1,4 +1,7 @@
-/** Maven. It uses exactly the versions that the POMs name, so the only question is whether the local repository has them. */
+/**
+ * Provides Maven dependencies for a checkout whose POMs differ from the user's. Maven uses exactly the versions in the POMs, so
+ * they are downloaded, into a separate local repository, only if the user's local repository lacks them.
+ */
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,7 +16,7 @@ import { findInstallation, installOnce, keyOf } from './store.ts';
 const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
 const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
 
-/** Keys of the POMs for which the user's own repository has everything. Finding that out costs a compilation. */
+/** Keys of the POM sets that the user's local repository already satisfies. Cached, because finding out takes a compilation. */
 const satisfied = new Set<string>();
 
 export const provideMaven: Installer = async (request) => {
@@ -49,9 +52,9 @@ export const provideMaven: Installer = async (request) => {
 };
 
 /**
- * Builds a copy of the checkout as far as the start of its tests, and returns the first run whose output matches `failure`.
- * Surefire chooses its provider only then, so `dependency:go-offline` misses it. The JVM that it is given exits at once.
- * Plugins run, so the step gets no registry logins.
+ * Resolves dependencies by building a copy of the checkout up to the start of its tests. Surefire picks its provider only at that
+ * point, so `dependency:go-offline` would miss it. The tests get a fake JVM that exits at once. Plugins do run, so this step gets
+ * no registry logins. Returns the first run whose output matches `failure`, or null.
  */
 async function resolve(
   request: Installing,

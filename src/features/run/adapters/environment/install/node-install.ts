@@ -1,6 +1,6 @@
 /**
- * Installs one JavaScript project with npm, pnpm or Yarn 1, away from the checkout. It starts from a copy of the user's
- * `node_modules`, so that only the difference has to be in the package manager's cache.
+ * Installs one JavaScript project's dependencies with npm, pnpm or Yarn 1, in a directory outside the checkout. It starts from a
+ * copy of the user's `node_modules`, so only the changed packages have to be in the package manager's cache.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, realpath, stat, writeFile } from 'node:fs/promises';
@@ -15,11 +15,13 @@ import { type DependencyProblem, type Installing, problem } from './request.ts';
 import { cacheHomeOf, downloadProblem, homeOf, runTool, type Tool } from './run-tool.ts';
 import { type Installation, installOnce, keyOf } from './store.ts';
 
-/** Errors that no download would cure. */
+/** Errors that network access would not fix. */
 const INVALID =
   /EJSONPARSE|EINVALID(TAGNAME|PACKAGENAME)|EUNSUPPORTEDPROTOCOL|EOVERRIDE|EDUPLICATEWORKSPACE|npm (error|ERR!) code ENOENT|ERR_PNPM_(WORKSPACE_PKG_NOT_FOUND|BROKEN_LOCKFILE|LINKED_PKG_DIR_NOT_FOUND|SPEC_NOT_SUPPORTED|CATALOG_ENTRY)|refers to a non-existing file/;
 
-/** The directory mirrors the top of the repository. */
+/**
+ * Installs offline first, then online if needed and allowed. The resulting directory has the same layout as the repository root.
+ */
 export async function installNodeProject(request: Installing, project: NodeProject, declared: Declared): Promise<Installation> {
   const what = join(project.root, 'package.json');
   const refuse = (why: string): Installation => ({ ok: false, problem: problem('unsupported', what, why) });
@@ -34,13 +36,13 @@ export async function installNodeProject(request: Installing, project: NodeProje
   });
 }
 
-/** The files that the package manager gets to see. */
+/** Collects the files that the package manager will see, by path. */
 async function inputsOf(request: Installing, project: NodeProject, declared: Declared): Promise<Map<string, string | Buffer>> {
   const inputs = new Map<string, string | Buffer>();
   for (const [directory, manifest] of declared.manifests) {
     if (manifest === null) continue;
     inputs.set(join(directory, 'package.json'), JSON.stringify(manifest));
-    // A workspace's programs are linked only when they exist, and pnpm reads their first line.
+    // A workspace package's executables are linked only if they exist, and pnpm reads their first line, so provide stubs.
     for (const bin of typeof manifest.bin === 'string' ? [manifest.bin] : Object.values(table(manifest.bin))) {
       const path = typeof bin === 'string' ? posix.join(directory, bin) : '..';
       const text = path.startsWith('..') ? null : await textAt(request.clone, path);
@@ -48,7 +50,8 @@ async function inputsOf(request: Installing, project: NodeProject, declared: Dec
     }
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
-  // From the user's tree: a change must not choose the registry that gets their login, or code that runs beside it.
+  // Take these from the user's tree. A change must not choose which registry receives the user's login, or add code that runs
+  // with access to it.
   const own = [
     '.npmrc',
     '.yarnrc',
@@ -77,12 +80,12 @@ async function attempt(
     await mkdir(dirname(join(top, path)), { recursive: true });
     await writeFile(join(top, path), isSettings(path) && !logins ? withoutSecrets(content.toString()) : content);
   };
-  // pnpm's workspace file can name a registry and code to load.
+  // pnpm's workspace file can name a registry and code to load. Withhold the logins if a changed one may do so.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
   const [asked, trusted] = await Promise.all([request.clone, request.repository].map((tree) => textAt(tree, workspace)));
   const logins = network && (asked === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(asked ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
-  // Yarn removes nothing when no dependency is left.
+  // Yarn does not remove old packages when no dependencies are left, so start from an empty directory in that case.
   const isEmpty = project.members.every(
     (member) => mentionedBy(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
   );
@@ -136,9 +139,9 @@ export async function copyModules(request: Installing, from: string, to: string)
 }
 
 interface Commands extends Required<Pick<Tool, 'caches' | 'env'>> {
-  /** Runs no install script. */
+  /** The install command, with install scripts disabled. */
   readonly install: readonly string[];
-  /** Runs the install scripts of the packages named after it. */
+  /** The command that runs the install scripts of the packages appended to it. */
   readonly rebuild: readonly string[];
 }
 
@@ -151,7 +154,7 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
     npm_config_audit: 'false',
     npm_config_fund: 'false',
   };
-  // A download must not be written to the user's cache, and only the full sandbox can lay a layer over it.
+  // Downloads must not be written to the user's cache, and only the full sandbox can protect it with an overlay.
   const usesCache = !network || request.sandbox === 'full';
   if (project.manager === 'pnpm') {
     const modules = await readFile(join(request.repository, project.root, 'node_modules', '.modules.yaml'), 'utf8').catch(
@@ -192,7 +195,7 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
   }
   const rebuild = ['npm', 'rebuild'];
   if (project.manager === 'yarn') {
-    // For root, Yarn has a home of its own.
+    // Yarn uses a different cache directory for root.
     const isRoot = process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
     const cache =
       env.YARN_CACHE_FOLDER ??
@@ -229,11 +232,14 @@ interface InstalledPackage {
   readonly name: string;
   readonly version: unknown;
   readonly hasInstallScript: boolean;
-  /** Optional dependencies that are named after this platform. */
+  /** Optional dependencies whose names contain this platform and architecture. */
   readonly binaries: readonly string[];
 }
 
-/** The installed packages by path, and the links to directories outside, which would expose their files to a checkout. */
+/**
+ * Scans an installation for its packages, by path, and for links to outside directories, which would expose their files to a
+ * checkout.
+ */
 async function contentsOf(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
   const packages = new Map<string, InstalledPackage>();
   const escaping: string[] = [];

@@ -16,9 +16,11 @@ export interface NodeProject {
   readonly lock: string | null;
 }
 
-/** What one tree declares for a project. */
+/** The dependency declarations of a project in one tree. */
 export interface Declared {
-  /** By directory, reduced to the fields that an installation reads. null: missing or not valid JSON. */
+  /**
+   * Each package.json by directory, reduced to the fields that an installation reads. Null if it is missing or not valid JSON.
+   */
   readonly manifests: ReadonlyMap<string, Table | null>;
   /** Lock file, workspace settings, patches and local packages, by path. */
   readonly files: ReadonlyMap<string, Buffer>;
@@ -36,7 +38,10 @@ const LOCKS = [
 ] as const;
 const SECTIONS = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
 const SETTINGS = ['peerDependenciesMeta', 'dependenciesMeta', 'overrides', 'resolutions', 'pnpm', 'workspaces', 'allowScripts'];
-/** Needed to install, but no reason to. Scripts are left out: an installation must depend on nothing but its key. */
+/**
+ * Fields that an installation needs, but that are not dependency settings. Scripts are left out, because an installation must
+ * depend only on its cache key.
+ */
 const IDENTITY = ['name', 'version', 'private', 'bin', 'packageManager'];
 
 export async function nodeProjects({ clone, files }: Installing): Promise<NodeProject[]> {
@@ -71,7 +76,7 @@ async function pnpmPackages(text: string): Promise<unknown> {
   try {
     return table(parse(text)).packages;
   } catch {
-    return []; // pnpm reports it
+    return []; // pnpm will report the syntax error
   }
 }
 
@@ -86,7 +91,7 @@ function matcher(root: string, patterns: readonly string[]): (directory: string)
     !patterns.some((pattern) => pattern.startsWith('!') && matches(pattern.slice(1), directory));
 }
 
-/** `top`: the checkout or the user's working tree. */
+/** Reads a project's declarations from `top`, which is the checkout or the user's working tree. */
 export async function readDeclared(top: string, project: NodeProject): Promise<Declared> {
   const manifests = new Map<string, Table | null>();
   const files = new Map<string, Buffer>();
@@ -116,7 +121,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
       if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
       else if (!(await add(path)) && existsSync(join(top, path, 'package.json'))) {
         directories.add(path);
-        // npm links a directory; the others copy it.
+        // npm links a local directory, but the other package managers copy it and so need its files.
         if (project.manager !== 'npm' && local[1] !== 'link' && path !== project.root) await addDirectory(path);
       }
     }
@@ -129,7 +134,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
   return { manifests, files, outside };
 }
 
-/** Everything that calls for a new installation when it changes, one entry each. */
+/** Flattens the declarations into a set of comparable entries. A change to any of them requires a new installation. */
 export function entriesOf({ manifests, files }: Declared, project: NodeProject): Set<string> {
   const entries = new Set<string>();
   for (const [directory, manifest] of manifests) {
@@ -145,7 +150,7 @@ export function entriesOf({ manifests, files }: Declared, project: NodeProject):
       continue;
     }
     const packages = project.manager === 'npm' ? parseObject(bytes.toString('utf8'))?.packages : undefined;
-    // Other lock files by their blocks of lines, so that a removal leaves a subset.
+    // Split other lock files into blocks of lines, so that removing a dependency yields a subset of the entries.
     if (packages === undefined)
       for (const block of bytes
         .toString('latin1')
@@ -160,17 +165,17 @@ export function entriesOf({ manifests, files }: Declared, project: NodeProject):
   return entries;
 }
 
-/** The names that a manifest needs installed. */
+/** Returns the names in `dependencies` and `devDependencies`. */
 export function requiredBy(manifest: Table | null | undefined): string[] {
   return Object.keys({ ...table(manifest?.dependencies), ...table(manifest?.devDependencies) });
 }
 
-/** Every name that a manifest mentions. */
+/** Returns the names in all dependency sections, including optional and peer dependencies. */
 export function mentionedBy(manifest: Table | null | undefined): string[] {
   return SECTIONS.flatMap((section) => Object.keys(table(manifest?.[section])));
 }
 
-/** The directory in which Node finds the package `name` from `directory`, looking no higher than `top`. */
+/** Resolves the package `name` from `directory` as Node would, searching no higher than `top`. Returns its directory or null. */
 export function resolvePackage(top: string, directory: string, name: string): string | null {
   for (let at = directory; ; at = parentOf(at)) {
     const path = join(top, at, 'node_modules', name);

@@ -1,4 +1,7 @@
-/** Gives each JavaScript project of a checkout its `node_modules`: the user's while that fits, else a new installation. */
+/**
+ * Provides `node_modules` for each JavaScript project in a checkout. It links to the user's installed packages if they match the
+ * checkout's manifests, and otherwise makes a new installation.
+ */
 import { existsSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,9 +21,9 @@ import {
 import { type DependencyProblem, type Installer, type Installing, problem } from './request.ts';
 
 interface Choice {
-  /** The top of the installation to link from; default: the user's repository. */
+  /** The root of the installation to link from. Default: the user's repository. */
   readonly source?: string;
-  /** Packages to take out of the checkout after linking, relative to its top. */
+  /** Packages to delete from the checkout after linking, relative to its root. */
   readonly removed?: readonly string[];
   readonly problem?: DependencyProblem;
   readonly note?: string;
@@ -74,7 +77,7 @@ async function choose(request: Installing, project: NodeProject): Promise<Choice
   const invalid = project.members.find((member) => wanted.manifests.get(member) === null && users.manifests.get(member) !== null);
   if (invalid !== undefined) return { problem: problem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
   const isInstalled = existsSync(join(repository, project.root, 'node_modules'));
-  // The user does without this project's dependencies, so the checks do too.
+  // The user has not installed this project's dependencies, so the checks run without them too.
   if (!isInstalled && [...users.manifests.values()].some((manifest) => requiredBy(manifest).length > 0)) return {};
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => mentionedBy(manifest).length === 0)) return {};
 
@@ -90,15 +93,21 @@ async function choose(request: Installing, project: NodeProject): Promise<Choice
       .filter((name) => !kept.has(name) && /^(@[\w.-]+\/)?\w[\w.-]*$/.test(name));
     return { removed: project.members.flatMap((member) => gone.map((name) => join(member, 'node_modules', name))) };
   }
-  // A new side project, such as an example, is not what the checks are about.
+  // Failing to install a new subproject, such as an example, is only a warning. The checks do not depend on it.
   const isNew = project.root !== '' && users.manifests.get(project.root) === null;
   return isNew ? { note: `${what} was not installed: ${installation.problem.detail}` } : { problem: installation.problem };
 }
 
-/** Failed attempts to catch up with the user's own manifests. They would fail again for every checkout. */
+/**
+ * Warnings from failed attempts to refresh a stale `node_modules`. Cached, because the attempt would fail again for every
+ * checkout.
+ */
 const behind = new Map<string, string>();
 
-/** The user's tree declares the same, but may not have installed it, as after `skein land` or `git pull`. */
+/**
+ * Handles a checkout that declares the same dependencies as the user's tree. The user's `node_modules` may still be stale, as
+ * after `skein land` or `git pull`. In that case, try an offline installation.
+ */
 async function catchUp(request: Installing, project: NodeProject, wanted: Declared): Promise<Choice> {
   const stale = await staleDependency(request, project, wanted);
   if (stale === null) return {};
@@ -123,7 +132,7 @@ async function staleDependency({ repository }: Installing, project: NodeProject,
         const path = resolvePackage(repository, member, name);
         if (path === null) return `${name} is missing`;
         const { version } = table(locked[`node_modules/${name}`]);
-        // A linked package is the user's own choice.
+        // The user linked this package deliberately, so its version is not compared.
         if (typeof version !== 'string' || member !== project.root || (await lstat(path)).isSymbolicLink()) return null;
         const installed = parseObject(await textAt(repository, join(member, 'node_modules', name, 'package.json')))?.version;
         return typeof installed === 'string' && installed !== version ? `${name} is ${installed}, not ${version}` : null;
@@ -133,7 +142,7 @@ async function staleDependency({ repository }: Installing, project: NodeProject,
   return found.find((each) => each !== null) ?? null;
 }
 
-/** Projects whose dependencies are committed. */
+/** Returns the projects whose dependencies are committed to the repository. */
 async function vendoredAmong({ clone, files }: Installing, projects: readonly NodeProject[]): Promise<NodeProject[]> {
   const found: NodeProject[] = [];
   for (const project of projects) {
@@ -147,7 +156,10 @@ async function vendoredAmong({ clone, files }: Installing, projects: readonly No
   return found;
 }
 
-/** Without a lock file, `npm install` writes one from what it finds, and would record links to the user's packages in it. */
+/**
+ * Whether `npm install` would create a lock file here. It would record the links to the user's packages, so the packages must be
+ * copied instead.
+ */
 async function wouldLockLinks({ clone }: Installing, project: NodeProject): Promise<boolean> {
   if (project.manager !== 'npm' || project.lock !== null || existsSync(join(clone, project.root, 'node_modules'))) return false;
   const texts = await Promise.all(

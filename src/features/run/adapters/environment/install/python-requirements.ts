@@ -5,7 +5,7 @@ import { table } from './files.ts';
 export const PYTHON_MANIFEST: RegExp =
   /(^|\/)(pyproject\.toml|setup\.(py|cfg)|(uv|poetry|pdm)\.lock|([^/]*[-_])?requirements([-_.][^/]*)?\.txt|requirements\/[^/]+\.txt)$/;
 
-/** The group that every installation of the project needs. Others are extras, development groups and pins. */
+/** The name of the group that every installation needs. The other groups are extras, development groups and lock file pins. */
 export const REQUIRED = '';
 
 /** Requirements by group. Throws when the file is not valid TOML. */
@@ -24,7 +24,8 @@ export async function requirementsOf(path: string, text: string): Promise<Map<st
     const pins = new Map<string, string[]>();
     for (const { name: pinned, version, source } of [toml.package].flat().map(table))
       if (typeof pinned === 'string' && typeof version === 'string' && (source === undefined || 'registry' in table(source)))
-        pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]); // several versions: which applies depends on markers
+        // With several versions, the right one depends on markers, so skip the pin.
+        pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]);
     return pins;
   }
   const [project, poetry] = [table(toml.project), table(table(toml.tool).poetry)];
@@ -41,7 +42,7 @@ export async function requirementsOf(path: string, text: string): Promise<Map<st
 
 const strings = (list: unknown): string[] => (Array.isArray(list) ? list.filter((each) => typeof each === 'string') : []);
 
-/** Without options, includes and paths. */
+/** Returns the requirement lines of a requirements file, without options, includes and paths. */
 function requirementLines(text: string): string[] {
   return text
     .split('\n')

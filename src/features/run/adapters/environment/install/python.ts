@@ -1,4 +1,7 @@
-/** Python packages. Changed requirements that the user's environment does not satisfy are installed beside it, ahead on the path. */
+/**
+ * Provides Python packages for a checkout whose requirements differ from the user's. Requirements that the user's environment
+ * does not satisfy are installed into a separate directory, which takes precedence through PYTHONPATH.
+ */
 import { delimiter, join } from 'node:path';
 import { languageEnv } from '../languages.ts';
 import { differing, manifestsIn, parentOf, textAt } from './files.ts';
@@ -7,7 +10,10 @@ import { type Installer, type Installing, problem } from './request.ts';
 import { downloadProblem, runTool, type ToolResult } from './run-tool.ts';
 import { installOnce, keyOf } from './store.ts';
 
-/** Prints, for each requirement among its arguments, whether it is met (1), not met (0) or does not parse (?); then the interpreter. */
+/**
+ * A Python script that prints one character per requirement argument: 1 if it is met, 0 if not, ? if it does not parse. It then
+ * prints the interpreter's path and version.
+ */
 const SATISFIED = `
 import sys
 from importlib.metadata import version, PackageNotFoundError
@@ -54,7 +60,8 @@ export const providePython: Installer = async (request) => {
   const answer = await runTool(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
   if (!answer.ok) return { problem: problem('unsupported', what, answer.output) };
   const isUnmet = (requirement: string): boolean => answer.stdout[asked.indexOf(requirement)] === '0';
-  // An optional group counts when the user's environment has it, which shows in that its previous requirements are met.
+  // An optional group is considered in use if the user's environment meets its previous requirements. A new one counts if its
+  // path contains "test".
   const isUsed = ({ path, isRequired, before }: Group): boolean =>
     isRequired || (before.length > 0 ? !before.some(isUnmet) : /test/.test(path));
   const missing = [...new Set(groups.filter(isUsed).flatMap(({ added }) => added.filter(isUnmet)))].toSorted();
@@ -66,7 +73,7 @@ export const providePython: Installer = async (request) => {
   const local = missing.find((requirement) => /@\s*(file:|[./{$])/.test(requirement));
   if (local !== undefined) return { notes, problem: problem('unsupported', what, `${local} is a local path`) };
 
-  // Not through a shim: pyenv's would rewrite its own directory after pip.
+  // Use the real interpreter, because pyenv's shim would rewrite its own directory after running pip.
   const interpreter = answer.stdout.split('\n')[1] ?? python;
   const key = keyOf(['python', answer.stdout.slice(asked.length), ...missing]);
   const installation = await installOnce(request, key, async (directory) => {
