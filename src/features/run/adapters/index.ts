@@ -1,4 +1,7 @@
-/** Git, coding agents and dependency installs. Operations and other features may import this part of `run`. */
+/**
+ * Entry point of the adapters for git, coding agents and dependency installation. Operations and other features may import this
+ * part of the `run` feature.
+ */
 export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish, chooseModel, NO_WISH } from './agents/model/choice.ts';

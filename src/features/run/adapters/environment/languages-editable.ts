@@ -1,8 +1,8 @@
 /**
- * Turns an editable Python install towards the checkout. PYTHONPATH alone leaves two ways into the user's working tree: a module
- * that the change deletes is still found there, and so is a package that the install maps to a directory of another name.
- * A Python started with `-I` or an empty environment ignores PYTHONPATH, so the hook also goes into site-packages, wherever the
- * checkout has a layer over that directory or a copy of it.
+ * Redirects an editable Python install from the user's working tree to a checkout, with a startup hook. PYTHONPATH alone is not
+ * enough: Python would still find, in the user's tree, a module that the change deletes or a package that the install maps to a
+ * differently named directory. Python ignores PYTHONPATH when started with `-I` or an empty environment, so the hook is also
+ * placed in site-packages if the checkout has an overlay or a private copy of that directory.
  */
 import { mkdtemp, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
 import { entryAt, realPath } from '../../../../runtime/embedded/paths.ts';
 import { editableSites } from './languages.ts';
 
-/** Python reads `.pth` files in alphabetical order, and editable installs consist of such files. */
+/** Python reads `.pth` files in alphabetical order. This name makes the hook run after those of editable installs. */
 const PTH_NAME = 'zzz-skein-checkout.pth';
 
 const HOOK = `
@@ -52,7 +52,7 @@ for name, module in list(sys.modules.items()):
             paths[:] = map(moved, paths)
 `;
 
-/** Python imports `sitecustomize` after the `.pth` files. Ours hides any other, so it runs that one too. */
+/** Python imports `sitecustomize` after the `.pth` files. Skein's module shadows any existing one, so it runs that one too. */
 const NEXT_SITECUSTOMIZE = `
 here = os.path.dirname(__file__)
 sys.path[:] = [entry for entry in sys.path if entry != here]
@@ -62,7 +62,10 @@ if hidden is not None:
     hidden.loader.exec_module(sys.modules["sitecustomize"])
 `;
 
-/** A new directory in `temp`, to be put first on PYTHONPATH. It is new because earlier programs could write to `temp`. */
+/**
+ * Writes the hook into a new directory in `temp`, to be put first on PYTHONPATH. The directory must be new, because earlier
+ * programs could write to `temp`.
+ */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
   await writeFile(join(directory, 'sitecustomize.py'), (await hookFor(clone, source)) + NEXT_SITECUSTOMIZE, { flag: 'wx' });
@@ -70,7 +73,10 @@ export async function editableHook(clone: string, source: string, temp: string):
   return directory;
 }
 
-/** Shell text that copies the hook in `directory` into `sites`. Only for the full sandbox, which discards or refuses the write. */
+/**
+ * Returns shell commands that copy the hook from `directory` into `sites`. Use only in the full sandbox, which discards or
+ * refuses the write.
+ */
 export function installHookCommand(directory: string, sites: readonly string[]): string {
   return sites.map((site) => `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `).join('');
 }
@@ -90,7 +96,10 @@ async function hookFor(clone: string, source: string): Promise<string> {
   return `SOURCE = ${JSON.stringify(await realpath(source))}\nCLONE = ${JSON.stringify(await realpath(clone))}\n${HOOK}`;
 }
 
-/** Python runs a line that starts with `import`. Hexadecimal, because it may read the file as ASCII. */
+/**
+ * Returns the hook as a `.pth` line, which Python executes because it starts with `import`. It is hex-encoded, since the file may
+ * be read as ASCII.
+ */
 async function pthFor(clone: string, source: string): Promise<string> {
   return `import sys; exec(bytes.fromhex("${Buffer.from(await hookFor(clone, source)).toString('hex')}"), {})\n`;
 }

@@ -1,7 +1,7 @@
 /**
- * What languages other than JavaScript need to find their installed dependencies from a clone: the user's virtual environment
- * is used where it is, and what of this repository is installed there is taken from the clone instead; cargo and go build into
- * directories of their own.
+ * Computes the PATH entries and variables that language tools need to find their dependencies from a clone. The user's Python
+ * virtual environment is used in place, but the repository's own packages are imported from the clone. Cargo builds into a
+ * private directory.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -19,14 +19,17 @@ const SITES = 'import site; print(*site.getsitepackages(), site.getusersitepacka
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface LanguageEnv {
-  /** Directories to put before PATH. */
+  /** Directories to prepend to PATH. */
   readonly bins: readonly string[];
   readonly extra: Readonly<Record<string, string>>;
-  /** The site-packages directories that hold an editable install of the user's working tree; see languages-editable.ts. */
+  /** The site-packages directories that contain an editable install of the user's working tree. See languages-editable.ts. */
   readonly editableSites: readonly string[];
 }
 
-/** For commands started in `directory` (relative to the top) of `clone`, with what is installed in `source` or for the user of `env`. */
+/**
+ * Returns the settings for commands started in `directory`, relative to the root of `clone`. They use the packages installed in
+ * `source` (the user's working tree) or found through `env`.
+ */
 export async function languageEnv(
   clone: string,
   source: string,
@@ -53,15 +56,15 @@ export async function languageEnv(
       CARGO_TERM_COLOR: 'never',
       RUSTUP_AUTO_INSTALL: '0',
     });
-  // The version that a project names would be fetched, and checks have no network: the one that is here does.
+  // Use the installed pnpm. It would otherwise download the version that the project pins, and checks have no network.
   if (existsSync(join(clone, 'pnpm-lock.yaml')))
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
-  // Additive: what a project's own settings ask for stays; names are read from `path::name PASSED` lines.
+  // Make pytest print the `path::name PASSED` lines from which test names are parsed. The project's own options still apply.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
   return { bins, extra, editableSites: own.editableSites };
 }
 
-/** `a/b` -> a/b, a, top. */
+/** Lists a directory and its ancestors: `a/b` gives `a/b`, `a` and ''. */
 function levels(directory: string): string[] {
   const steps = directory === '' ? [] : directory.split('/');
   return [...steps.map((_, index) => steps.slice(0, steps.length - index).join('/')), ''];
@@ -77,8 +80,9 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
 }
 
 /**
- * Where Python finds the packages of this repository: PYTHONPATH comes before what is installed, so the clone's code is what its
- * tests import, and not the user's working tree (an editable install) or a release of the same package.
+ * Finds the directories that contain the repository's own Python packages, for PYTHONPATH. PYTHONPATH takes precedence over
+ * installed packages, so tests import the clone's code rather than an editable install of the user's tree or a release of the
+ * same package.
  */
 async function ownPython(
   clone: string,
@@ -89,7 +93,8 @@ async function ownPython(
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
   for (const level of levels(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
-  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] }; // no Python project
+  // Not a Python project.
+  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
   const [top = ''] = tops;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
@@ -102,18 +107,18 @@ async function ownPython(
       const installed = (await Promise.all(sites.map((site) => readdir(join(site, name)).catch(() => null)))).find(
         (files) => files !== null,
       );
-      // Compiled parts are in the installed copy only.
+      // Compiled extensions exist only in the installed copy, so the clone must not shadow it.
       isCompiled ||= installed?.some((file) => /\.(?:so|pyd)$/.test(file)) === true;
     }
-    // `python -m pytest` finds what is at the top, and plain `pytest` does not.
+    // Look for top-level modules too: `python -m pytest` finds them, but plain `pytest` does not.
     const names: string[] = await readdir(join(clone, at)).catch(() => []);
-    // The modules of a directory that is itself a package could hide those of the standard library.
+    // Avoid adding a directory that is itself a package, because its modules could shadow the standard library.
     const isRoot = names.includes('__init__.py')
       ? base === 'src' && packages.length > 0
       : packages.length > 0 || names.some((name) => MODULE.test(name));
     if (isRoot && !isCompiled) found.add(at);
   }
-  // A package that is the repository itself has no directory above it in the clone: the hook finds it.
+  // If the repository root is itself the package, its parent is outside the clone. The editable-install hook handles that case.
   return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), editableSites: editable };
 }
 
@@ -121,7 +126,7 @@ function hasPythonTests(clone: string): boolean {
   return ['tests', 'test'].some((directory) => namesIn(join(clone, directory)).some((name) => name.endsWith('.py')));
 }
 
-/** The user's PYTHONPATH, with the clone in place of their working tree. */
+/** Returns the user's PYTHONPATH, with paths in their working tree redirected to the clone. */
 async function usersPythonPath(clone: string, source: string, env: Env): Promise<string[]> {
   const paths: string[] = [];
   for (const entry of (env.PYTHONPATH ?? '').split(delimiter).filter((each) => each !== '')) {
@@ -129,7 +134,7 @@ async function usersPythonPath(clone: string, source: string, env: Env): Promise
     if (path === null) continue;
     const inside = relative(await realpath(source), path);
     const isOutside = isAbsolute(inside) || /^\.\.(?:\/|$)/.test(inside);
-    // Packages that were installed into an ignored directory are used where they are.
+    // Packages installed into a git-ignored directory are used in place.
     const isInstalled = (await readdir(path).catch(() => [])).some((name) => name.endsWith('.dist-info'));
     const isTracked = existsSync(join(clone, inside));
     paths.push(isOutside || (isInstalled && !isTracked) ? path : join(clone, inside));
@@ -146,7 +151,7 @@ async function packagesIn(directory: string): Promise<readonly string[]> {
 
 const asked = new Map<string, Promise<readonly string[]>>();
 
-/** Where a virtual environment, or the Python on the user's PATH, keeps what is installed. */
+/** Returns the site-packages directories of a virtual environment, or of the Python on the user's PATH. */
 async function sitePackages(venv: string | null, env: Env): Promise<readonly string[]> {
   if (venv !== null) {
     const versions = await readdir(join(venv, 'lib')).catch(() => []);
@@ -157,13 +162,15 @@ async function sitePackages(venv: string | null, env: Env): Promise<readonly str
     asked.get(path) ??
     promisify(execFile)('python3', ['-I', '-c', SITES], { env, timeout: PYTHON_MS }).then(
       ({ stdout }) => stdout.trim().split('\n'),
-      () => [], // no Python: its checks say so
+      () => [], // Python is missing, which the checks will report
     );
   asked.set(path, known);
   return known;
 }
 
-/** The site-packages of `venv`, or else of the Python on PATH, that hold an editable install of `source`. */
+/**
+ * Returns the site-packages directories of `venv`, or else of the Python on PATH, that contain an editable install of `source`.
+ */
 export async function editableSites(venv: string | null, source: string, env: Env = {}): Promise<string[]> {
   const found: string[] = [];
   for (const site of await sitePackages(venv, env))
@@ -171,7 +178,7 @@ export async function editableSites(venv: string | null, source: string, env: En
   return found;
 }
 
-/** Paths of this repository that an editable install put on the module path. */
+/** Returns the repository paths that an editable install added to the module search path. */
 async function editablePaths(sites: readonly string[], source: string): Promise<string[]> {
   const found = new Set<string>();
   for (const packages of sites)
@@ -188,7 +195,9 @@ async function editablePaths(sites: readonly string[], source: string): Promise<
   return [...found].toSorted();
 }
 
-/** Changes when what is installed changes, although no file of the commit did: part of a verdict's key. */
+/**
+ * Hashes the state of the installed dependencies, which can change without a commit. Part of the cache key of a check verdict.
+ */
 export async function dependencyStamp(source: string, env: Env = process.env): Promise<string> {
   const hash = createHash('sha256');
   for (const file of [

@@ -1,6 +1,7 @@
 /**
- * Keeps a directory tree equal to another one. Each pass reads the metadata of both and copies again only the files of directories
- * that changed on either side. A change shows in the inode number or the change time, which no program can set back.
+ * Incrementally mirrors one directory tree into another. Each pass reads the metadata of both trees, and recopies the files of
+ * only those directories that changed on either side. Changes are detected by inode number and ctime, which a program cannot
+ * forge.
  */
 import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -8,25 +9,33 @@ import { dirname, join, resolve } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { removeTree } from '../repository/remove-tree.ts';
 
-/** By directory, relative to the top: a hash of the metadata of its files and their copies when they were last equal. */
+/** Maps each directory, relative to the root, to a hash of the metadata of its files and their copies after the last pass. */
 export type Signatures = Readonly<Record<string, string>>;
 
 export interface MirrorRules {
-  /** What the copy of the symbolic link `from` at `to` points to; null puts a copy of the file behind it in its place. */
+  /**
+   * Returns the target for `to`, the copy of the symbolic link `from` that points to `target`. Returns null to copy the linked
+   * file instead.
+   */
   link(from: string, to: string, goal: string): string | null;
-  /** True for an entry that is left out; `path` is relative to the top. */
+  /** Whether to omit an entry. `path` is relative to the root. */
   skips(path: string): boolean;
-  /** For a directory of launchers: how to adapt their text to the copy. They are written again in every pass. */
+  /**
+   * For a directory of launcher scripts, returns a function that adapts their text to the copy. They are rewritten on every pass.
+   */
   launchers(directory: string): ((text: string) => string) | null;
 }
 
-const ENTRIES_PER_TURN = 256; // a few milliseconds
+const ENTRIES_PER_TURN = 256; // a few milliseconds of work before yielding to the event loop
 const BLOCKING_BYTES_MAX = 1024 * 1024;
 const LAUNCHER_BYTES_MAX = 64 * 1024;
-/** Change times advance in steps of up to 10 ms. After this pause no write leaves a file with the time of its copying. */
+/** ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later write changes it. */
 const CLOCK_TICK_MS = 20;
 
-/** Follows no link in `to`, where a program may have left anything. Files are cloned where the file system can, never hard-linked. */
+/**
+ * Runs one pass and returns the new signatures. Never follows links in `to`, which an untrusted program may have modified. Files
+ * are cloned (reflinked) if the file system supports it, but never hard-linked.
+ */
 export async function mirror(from: string, to: string, known: Signatures, rules: MirrorRules): Promise<Signatures> {
   const signatures: Record<string, string> = {};
   let handled = 0;
@@ -84,7 +93,7 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
   return signatures;
 }
 
-/** Makes `path` a plain directory that its owner can use, and returns the names in it. */
+/** Ensures that `path` is a real directory that its owner can access, and returns its entries. */
 export async function openDirectory(path: string): Promise<string[]> {
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found?.isDirectory() === true) {
@@ -108,7 +117,7 @@ async function copyFile(
   original: fs.Stats | undefined,
   adapt: ((text: string) => string) | null,
 ): Promise<void> {
-  await removeTree(to); // it may have become a link to one of the user's files
+  await removeTree(to); // it may have been replaced by a link to one of the user's files
   if (original === undefined) return;
   const mode = fs.constants.COPYFILE_EXCL | fs.constants.COPYFILE_FICLONE;
   try {
@@ -117,13 +126,13 @@ async function copyFile(
       fs.writeFileSync(to, adapt!(bytes.toString()), { flag: 'wx', mode: original.mode });
     else if (original.size > BLOCKING_BYTES_MAX) await fs.promises.copyFile(from, to, mode);
     else fs.copyFileSync(from, to, mode);
-    fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python's bytecode and many caches go by it
+    fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
   } catch (error) {
     if (readable(() => (fs.accessSync(from, fs.constants.R_OK), true)) === true) throw error;
   }
 }
 
-/** Undefined for what is gone or what this user cannot read, and so could not use in the original either. */
+/** Returns undefined if the path is missing or unreadable. The user could not have used such a file in the original either. */
 function readable<T>(read: () => T): T | undefined {
   try {
     return read();

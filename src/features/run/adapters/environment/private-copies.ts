@@ -1,12 +1,15 @@
 /**
- * Private copies of installed dependencies, for checkouts whose programs get no throwaway layer over the user's own. The copies of
- * one checkout are a set in `<prepared>/copies`, named after the checkout's path. Once that path is gone, the next checkout takes the
- * set over and repairs what differs, so only as many full copies are made as there are checkouts at one time.
+ * Private copies of installed dependencies, for checkouts whose sandbox cannot put a throwaway overlay over the user's own. The
+ * copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
+ * checkout is deleted, the next one takes over the set and recopies only what differs, so there are only as many full copies as
+ * concurrent checkouts.
+ *
+ * A set contains:
  *
  *   owner        the checkout's path
  *   state.json   the signatures of each copied directory (mirror.ts)
  *   ready        the copies that the checkout uses
- *   tree/        copies of directories of the repository, at their relative paths
+ *   tree/        copies of directories in the repository, at their relative paths
  *   outside/     copies of other directories, at their absolute paths
  */
 import { createHash } from 'node:crypto';
@@ -19,7 +22,7 @@ import { removeTree } from '../repository/remove-tree.ts';
 import { hasLayers } from '../../../../runtime/embedded/warden/sandbox.ts';
 import { mirror, type MirrorRules, openDirectory, type Signatures } from './mirror.ts';
 
-/** Directories of a `node_modules` that tools write into while they run: each checkout has its own, empty. */
+/** Directories in `node_modules` that tools write to. They are not copied, so each checkout starts with empty ones. */
 export const TOOL_CACHES: ReadonlySet<string> = new Set('.cache .vite .vite-temp .vitest .tmp .parcel-cache .turbo'.split(' '));
 
 const VIRTUAL_ENV_PARTS = /^(?:pyvenv\.cfg$|(?:bin|lib|lib64|include|share)(?:\/|$))/;
@@ -31,18 +34,24 @@ export interface Checkout {
   readonly clone: string;
   /** Real path of the user's repository. */
   readonly repository: string;
-  /** `places.prepared`. */
+  /** The cache directory that checkouts share (`places.prepared`). */
   readonly prepared: string;
 }
 
 const open = new Map<string, PrivateCopies>();
 
-/** Whether programs under this mode would write to the user's dependencies, or could not write to them at all. */
+/**
+ * Whether the sandbox mode lacks overlays, so that programs would either modify the user's dependencies or be unable to write to
+ * them.
+ */
 export async function needsCopies(mode: Sandbox['mode']): Promise<boolean> {
   return mode !== 'full' || !(await hasLayers());
 }
 
-/** For a checkout that was just made or cleaned: whatever earlier programs did to its copies is undone when they are next asked for. */
+/**
+ * Returns the copies for a new or freshly cleaned checkout. Changes that earlier programs made to a copy are reverted when it is
+ * next requested.
+ */
 export function freshCopies(checkout: Checkout): PrivateCopies {
   for (const clone of open.keys()) if (!existsSync(clone)) open.delete(clone);
   const copies = new PrivateCopies(checkout, false);
@@ -50,7 +59,7 @@ export function freshCopies(checkout: Checkout): PrivateCopies {
   return copies;
 }
 
-/** The copies that a checkout has so far, also when an earlier process prepared it. */
+/** Returns the copies that a checkout already has, even if an earlier process prepared it. */
 export function currentCopies(checkout: Checkout): PrivateCopies {
   const copies = open.get(checkout.clone) ?? new PrivateCopies(checkout, true);
   open.set(checkout.clone, copies);
@@ -60,9 +69,9 @@ export function currentCopies(checkout: Checkout): PrivateCopies {
 export class PrivateCopies {
   readonly #checkout: Checkout;
   readonly #set: string;
-  /** By the path of a copy, relative to the set. Null until the set is acquired. */
+  /** The signatures of each copy, keyed by its path relative to the set. Null until the set is acquired. */
   #state: Record<string, Signatures> | null = null;
-  /** Copies that are in use and must not be repaired again. */
+  /** Copies that are in use and must not be synchronized again. */
   readonly #ready = new Set<string>();
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -82,8 +91,8 @@ export class PrivateCopies {
   }
 
   /**
-   * Returns the copy of a directory, and copies what its links lead to as well. `top` is the repository, or an installation with
-   * the same layout. Links to the repository's own files lead into the checkout.
+   * Returns the path of a directory's copy, and also copies the targets of its links. `top` is the repository, or an installation
+   * with the same layout. Links to the repository's own files are redirected into the checkout.
    * @throws ActivityError when the copy cannot be written.
    */
   directory(path: string, top: string = this.#checkout.repository): Promise<string> {
@@ -96,7 +105,7 @@ export class PrivateCopies {
     });
   }
 
-  /** Copies a directory of `top` to the same place in the checkout, outside the set. */
+  /** Copies a directory under `top` to the same relative path in the checkout itself, rather than into the set. */
   intoCheckout(path: string, top: string): Promise<void> {
     return this.#inTurn(path, async () => {
       const linked = new Set<string>();
@@ -107,7 +116,7 @@ export class PrivateCopies {
     });
   }
 
-  /** Removes each `node_modules` that only earlier checkouts used: Node would find packages in it. */
+  /** Removes each `node_modules` that only earlier checkouts used, because Node would still resolve packages from it. */
   async dropUnusedModules(): Promise<void> {
     for (const path of Object.keys(this.#state ?? {})) {
       const overlaps = [...this.#ready].some((used) => within(used, path) || within(path, used));
@@ -130,7 +139,8 @@ export class PrivateCopies {
   }
 
   async #updateAll(linked: Set<string>, top: string): Promise<void> {
-    for (const path of linked) await this.#update(path, join(this.#set, 'outside', path), top, linked); // the set grows meanwhile
+    // `linked` grows during the loop.
+    for (const path of linked) await this.#update(path, join(this.#set, 'outside', path), top, linked);
   }
 
   async #update(path: string, to: string, top: string, linked: Set<string>): Promise<void> {
@@ -147,12 +157,15 @@ export class PrivateCopies {
     writeFileSync(join(this.#set, 'ready'), [...this.#ready].join('\0'));
   }
 
-  /** `path` is the directory as it was named, `from` its real path; the copies of the repository's packages lie below `modules`. */
+  /**
+   * Builds the mirror rules for one directory. `path` is the directory as requested and `from` is its real path. `modules` is the
+   * root under which the repository's `node_modules` directories are copied.
+   */
   #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string>; modules: string }): MirrorRules {
     const { path, from, to, top, linked, modules } = job;
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
-    const isShared = this.#encloses(from); // as after `python -m venv .`
+    const isShared = this.#encloses(from); // e.g. after `python -m venv .`
     const inRepository = (goal: string): string | null => {
       const base = [top, repository].find((each) => within(goal, each));
       const inner = base === undefined ? null : relative(base, goal);
@@ -164,7 +177,7 @@ export class PrivateCopies {
         if (within(goal, from)) return relative(dirname(there), join(to, relative(from, goal))) || '.';
         const real = realPath(here);
         const found = real === null ? null : statSync(real);
-        // An interpreter finds its libraries from where it really is.
+        // Keep the link to the Python interpreter, which locates its libraries relative to its real path.
         if (
           isVirtualEnv &&
           found?.isFile() === true &&
@@ -174,7 +187,8 @@ export class PrivateCopies {
           return goal;
         const own = inRepository(goal) ?? inRepository(real ?? goal);
         if (own !== null) return own;
-        if (real === null) return join(this.#set, 'outside', goal); // a write through it would create the file
+        // Redirect a dangling link, since writing through it would create its target.
+        if (real === null) return join(this.#set, 'outside', goal);
         return found!.isFile() && !real.includes('/node_modules/') ? null : this.#outside(real, linked);
       },
       skips: (inner) =>
@@ -192,18 +206,21 @@ export class PrivateCopies {
     };
   }
 
-  /** A directory that holds the repository or the copies is never copied whole. */
+  /** Whether a directory contains the repository or the set. Such a directory is never copied in full. */
   #encloses(directory: string): boolean {
     return within(this.#set, directory) || within(this.#checkout.repository, directory);
   }
 
-  /** Adds what a link to this real path needs to `linked`, and returns the path's place among the copies. */
+  /**
+   * Handles a link to `real`, a path outside the repository. Adds the directories to copy to `linked`, and returns the new link
+   * target.
+   */
   #outside(real: string, linked: Set<string>): string {
     const at = real.indexOf('/node_modules/');
     const directory = at < 0 ? real : real.slice(0, at + '/node_modules'.length);
     if (this.#encloses(directory) || entryAt(directory)?.isDirectory() !== true) return real;
     linked.add(directory);
-    // A package of another workspace finds its own dependencies further up.
+    // A package in another workspace resolves its own dependencies from parent directories.
     for (let above = dirname(directory); !this.#encloses(above); above = dirname(above))
       if (existsSync(join(above, 'node_modules/'))) linked.add(join(above, 'node_modules'));
     return join(this.#set, 'outside', real);
@@ -213,7 +230,10 @@ export class PrivateCopies {
 const nameOf = (clone: string): string => createHash('sha256').update(clone).digest('hex').slice(0, 12);
 const escapeRegExp = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
 
-/** The kernel cannot start an interpreter whose path is long or has a space. These lines are valid in both sh and Python. */
+/**
+ * Rewrites a shebang that the kernel would reject because the interpreter path is too long or has a space. The replacement lines
+ * are valid in both sh and Python.
+ */
 function withUsableShebang(text: string, directory: string): string {
   if (!text.startsWith(`#!${directory}/`)) return text;
   const [line = '', program = '', options = ''] = /^(\S*)(.*)/.exec(text.slice(2 + directory.length)) ?? [];
@@ -222,7 +242,9 @@ function withUsableShebang(text: string, directory: string): string {
   return `#!/bin/sh\n'''exec' ${quoted}${options} "$0" "$@"\n' '''${text.slice(2 + directory.length + line.length)}`;
 }
 
-/** Takes over a free set unless the checkout has one, removes sets that were not used for a day, and returns the signatures. */
+/**
+ * Takes over an unused set unless the checkout already has one, removes sets unused for a day, and returns the stored signatures.
+ */
 async function acquire(set: string, clone: string): Promise<Record<string, Signatures>> {
   const pool = dirname(set);
   mkdirSync(pool, { recursive: true, mode: 0o700 });
@@ -230,7 +252,7 @@ async function acquire(set: string, clone: string): Promise<Record<string, Signa
   const others = namesIn(pool).map((name) => ({ name, usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0 }));
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const [other, owner] = [join(pool, name), readText(join(pool, name, 'owner'))];
-    // A set whose name and owner disagree is changing hands, which also sets the directory's change time.
+    // If the name does not match the owner, another process is taking the set over. Its rename updated the directory's ctime.
     const isOwned = nameOf(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
@@ -239,7 +261,7 @@ async function acquire(set: string, clone: string): Promise<Record<string, Signa
       if (to !== null) renameSync(other, to);
       if (to !== null && to !== set) abandoned.push(to);
     } catch {
-      // Another process was faster.
+      // Another process renamed it first.
     }
   }
   mkdirSync(set, { recursive: true });
@@ -248,7 +270,7 @@ async function acquire(set: string, clone: string): Promise<Record<string, Signa
   try {
     return JSON.parse(readText(join(set, 'state.json'))) as Record<string, Signatures>;
   } catch {
-    return {}; // new, or cut short by a crash: everything is copied
+    return {}; // the file is missing or was truncated by a crash, so copy everything
   }
 }
 

@@ -1,4 +1,7 @@
-/** One look at the user's working tree for what the sandbox treats specially: installed dependencies, secrets and build tools. */
+/**
+ * Scans the user's working tree once for paths that the sandbox treats specially: installed dependencies, secrets and build
+ * manifests.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import { entryAt, realPath } from '../../../../runtime/embedded/paths.ts';
@@ -9,7 +12,7 @@ export interface Survey {
   readonly dependencies: readonly string[];
   /** Untracked `.env` files and private keys, and every `.skein` directory. */
   readonly secrets: readonly string[];
-  /** Which of the file names that mark a build tool occur: `go.mod`, `package.json`. */
+  /** The names of the build manifests that are present, such as `go.mod` and `package.json`. */
   readonly manifests: ReadonlySet<string>;
   /** The git directory that all working trees of the repository share. */
   readonly gitDirectory: string | null;
@@ -18,7 +21,10 @@ export interface Survey {
 const MANIFEST =
   /^(?:go\.mod|Cargo\.toml|package\.json|pyproject\.toml|requirements\.txt|setup\.py|pom\.xml|build\.gradle(?:\.kts)?|CMakeLists\.txt|meson\.build|Makefile)$/;
 const SECRET = /^\.env(?:rc|[._-].+)?$|\.env$|^\.(?:npmrc|netrc|dev\.vars)$|\.(?:pem|key|p12|pfx)$|^id_(?:rsa|ed25519|ecdsa)$/;
-/** Ignored directories such as `config/` are searched for secrets too, but not build output or data of any size. */
+/**
+ * Ignored directories such as `config/` are searched for secrets too. The limit keeps large build output or data from slowing the
+ * scan.
+ */
 const IGNORED_DIRECTORIES_MAX = 2_000;
 
 /** Outside a git repository every file counts as ignored. */

@@ -1,6 +1,7 @@
 /**
- * Gives a checkout the dependencies that its own manifests and lock files ask for. While those match the user's working tree it
- * uses what the user has installed; otherwise the difference is installed in a separate sandboxed step, offline if possible.
+ * Provides a checkout with the dependencies that its manifests and lock files declare. If those match the user's working tree,
+ * the user's installed packages are used. Otherwise the difference is installed in a separate sandboxed step, offline if
+ * possible.
  */
 import { realpathSync } from 'node:fs';
 import { provideCargo } from './install/cargo.ts';
@@ -37,7 +38,10 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
   };
 }
 
-/** Composer and Pipenv load whatever is installed without comparing it with the lock file. Bundler and Gradle fail by themselves. */
+/**
+ * Reports a changed Composer or Pipenv lock file as unsupported, because those tools load whatever is installed without checking
+ * it. Bundler and Gradle detect a mismatch themselves.
+ */
 const noticeOthers: Installer = async (request) => {
   const [changed] =
     request.setup === null ? await differing(request, manifestsIn(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/)) : [];

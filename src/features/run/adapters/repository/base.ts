@@ -1,6 +1,6 @@
 /**
- * What a base holds, as whoever compares files with it needs it: its entries and the ignore rules and attributes in them. These are
- * read from git's objects, where no agent can change them.
+ * Reads what is needed to compare a workspace with its base commit: the base's entries, ignore rules and attributes. They come
+ * from git's objects, which an agent cannot modify.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,14 +11,14 @@ import { type Entry, isNamed } from './index-file.ts';
 
 export interface Base {
   readonly entries: readonly Entry[];
-  /** Of the base itself, in the order of precedence, without what git and we add. */
+  /** The base's own `.gitignore` rules in order of precedence, without those that `excludeRules` adds. */
   readonly rules: readonly string[];
   readonly hasAttributes: boolean;
   /** Whether one of its `.gitattributes` files assigns a filter. */
   readonly assignsFilters: boolean;
 }
 
-const TEXTS_MAX = 4096; // rule files of a large monorepo; they rarely change within a run
+const TEXTS_MAX = 4096; // enough for the rule files of a large monorepo, which rarely change within a run
 const texts = new Map<string, string>();
 
 export const nul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
@@ -37,7 +37,7 @@ export async function baseOf(io: GitIo, options: GitOptions, entries: readonly E
   };
 }
 
-/** By blob id. */
+/** Reads the files' contents through a cache, keyed by blob id. */
 async function textsOf(
   io: GitIo,
   options: GitOptions,
@@ -61,7 +61,7 @@ async function textsOf(
   return found;
 }
 
-/** Litter that tools leave behind and that a repository without ignore rules would otherwise be given. Tracked files are not affected. */
+/** Tool by-products that would otherwise be committed to a repository without ignore rules. Tracked files are not affected. */
 const LITTER: readonly string[] = [
   'node_modules',
   '__pycache__/',
@@ -75,13 +75,13 @@ const LITTER: readonly string[] = [
   '.claude/settings.local.json',
 ];
 
-/** The ignore rules that hold whatever the tree says: ours and those of the user's own `.git/info/exclude`. */
+/** Returns the ignore rules that apply regardless of the tree's contents: Skein's defaults and the user's `.git/info/exclude`. */
 export function excludes(repository: Repository): string {
   const own = join(repository.commonDir, 'info', 'exclude');
   return `${LITTER.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
 }
 
-/** Rules of a `.gitignore` in a directory, rewritten so that they mean the same at the top. */
+/** Rewrites the rules of a `.gitignore` in `directory` so that they have the same meaning at the repository root. */
 export function rooted(text: string, directory: string): string {
   if (directory === '') return text;
   const at = directory.replaceAll(/[\\*?[\]!#]/g, '\\$&');

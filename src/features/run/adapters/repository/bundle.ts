@@ -1,12 +1,12 @@
 /**
- * The runtime's own refs with all that they reach as one file, a bundle as `git bundle` makes it, and back. Objects come in before any
- * ref names them: what is cut short leaves objects that git's own gc takes away, and no ref.
+ * Backs up Skein's own refs, with all reachable objects, to a `git bundle` file, and restores them. A restore imports the objects
+ * before it sets any ref, so an interruption leaves only unreferenced objects that git's gc removes.
  */
 import { DURABLE, git, gitOk, type GitIo, type GitOptions, repositoryAt } from './git.ts';
 import { checkedOutIn } from './refs.ts';
 
 const OWN = ['refs/heads/skein/', 'refs/skein/'] as const;
-/** Names what a restore has yet to do: it is of one place, and no part of a backup. */
+/** The ref that records the remaining work of a restore in progress. It is local to one repository and is never backed up. */
 export const RESTORING = 'refs/skein/restoring';
 
 export type Refs = Map<string, string>;
@@ -16,7 +16,7 @@ async function inside(io: GitIo, top: string): Promise<GitOptions> {
   return { cwd: commonDir, gitDir: commonDir };
 }
 
-/** Of these branches one that is checked out somewhere: moving it would change what a person sees as their own work. */
+/** Returns one of `refs` that is checked out in some working tree, or null. Moving such a branch would change the user's work. */
 export async function checkedOutAmong(io: GitIo, top: string, refs: readonly string[]): Promise<string | null> {
   const repository = await repositoryAt(io, top);
   // oxlint-disable-next-line no-await-in-loop -- a few
@@ -24,7 +24,7 @@ export async function checkedOutAmong(io: GitIo, top: string, refs: readonly str
   return null;
 }
 
-/** Names that a backup may hold. */
+/** Whether `ref` is a valid name for one of Skein's refs in a backup. */
 export function isOwnRef(ref: string): boolean {
   return (
     ref !== RESTORING && /^refs\/(?:heads\/skein|skein)(?:\/[\w.-]+)+$/.test(ref) && !/\.\.|\/\.|\.lock(?:\/|$)|\.$/.test(ref)
@@ -41,7 +41,7 @@ function refsIn(text: string): Refs {
   return new Map(lines.flatMap((line) => (line !== null && isOwnRef(line[2]!) ? [[line[2]!, line[1]!]] : [])));
 }
 
-/** Writes all of them into `file`, and answers what they were then; nothing is written where there are none. */
+/** Writes all of Skein's refs to the bundle `file` and returns the refs that it contains. Writes nothing if there are none. */
 export async function bundleRefs(io: GitIo, top: string, file: string): Promise<Refs> {
   if ((await ownRefs(io, top)).size === 0) return new Map();
   const globs = [`--exclude=${RESTORING}`, ...OWN.map((name) => `--glob=${name}*`)];
@@ -49,7 +49,7 @@ export async function bundleRefs(io: GitIo, top: string, file: string): Promise<
   return refsIn(await gitOk(io, ['bundle', 'list-heads', file], await inside(io, top)));
 }
 
-/** Brings the objects of a bundle in. Rejects where one of `wanted`, or anything that it reaches, is not here then. */
+/** Imports a bundle's objects. Rejects if any of `wanted`, or an object reachable from them, is still missing afterwards. */
 export async function unbundle(io: GitIo, top: string, file: string, wanted: readonly string[]): Promise<void> {
   const options = { ...(await inside(io, top)), config: [...DURABLE, 'transfer.fsckObjects=true'] };
   await gitOk(io, ['bundle', 'unbundle', file], options);
@@ -57,7 +57,7 @@ export async function unbundle(io: GitIo, top: string, file: string, wanted: rea
   await gitOk(io, ['rev-list', '--objects', '--quiet', '--stdin', '--not', '--all'], { ...options, stdin });
 }
 
-/** All of them, whatever they were; null takes one away. */
+/** Sets all the refs in one transaction, regardless of their current values. A null value deletes the ref. */
 export async function setOwnRefs(io: GitIo, top: string, refs: ReadonlyMap<string, string | null>): Promise<void> {
   const lines = [...refs].map(([ref, to]) => (to === null ? `delete ${ref}` : `update ${ref} ${to}`));
   if (lines.length === 0) return;
@@ -65,7 +65,7 @@ export async function setOwnRefs(io: GitIo, top: string, refs: ReadonlyMap<strin
   await gitOk(io, ['update-ref', '-m', 'skein: restored', '--create-reflog', '--stdin'], options);
 }
 
-/** Keeps a text in the repository, under a ref of the runtime; durable when it returns. */
+/** Durably stores `text` as a blob under one of Skein's refs. */
 export async function noteUnder(io: GitIo, top: string, ref: string, text: string): Promise<void> {
   const options = { ...(await inside(io, top)), config: DURABLE };
   const blob = await gitOk(io, ['hash-object', '-w', '--stdin'], { ...options, stdin: text });

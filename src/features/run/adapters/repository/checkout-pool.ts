@@ -1,6 +1,7 @@
 /**
- * Keeps the checkouts that a run has finished with, so that the next one only writes the files that differ. A checkout is reused
- * only by the process that made it: what it should contain is known from an index in memory, where no program can change it.
+ * A pool of checkouts that a run has finished with, so that the next checkout writes only the files that differ. Only the process
+ * that created a checkout reuses it, because the expected contents come from an in-memory git index that no other program can
+ * modify.
  */
 import { lstatSync, mkdirSync, renameSync } from 'node:fs';
 import { join, sep } from 'node:path';
@@ -11,12 +12,12 @@ import { parseIndex } from './index-file.ts';
 import { removeInBackground } from './remove-tree.ts';
 import { scrub } from './scrub.ts';
 
-/** A checkout as git left it. */
+/** The state of a checkout immediately after git created it. */
 export interface Pristine {
   readonly index: Buffer;
-  /** Everything besides its object that decides a file's content: attributes and line ending settings. */
+  /** The settings that affect file contents on checkout: attributes and line endings. */
   readonly conversion: string;
-  /** Of its folders, as `lstat` gives it. */
+  /** The mode of its directories, as `lstat` reports it. */
   readonly folderMode: number;
 }
 
@@ -32,11 +33,13 @@ const SPARE = 'spare';
 const pools = new Set<Pool>();
 const users = new Map<string, number>();
 
-/** Reuses checkouts below the run's directory until the returned function is called, which deletes the unused ones. */
+/**
+ * Enables reuse of checkouts under the run's directory. The returned function closes the pool and deletes the spare checkouts.
+ */
 export async function openCheckoutPool(places: Places, run: string): Promise<() => Promise<void>> {
   const root = canonical(places.workspaces(run));
   const clear = (): Promise<void> => removeInBackground(join(root, SPARE), places.trash);
-  await clear(); // what a crash left
+  await clear(); // remove leftovers of a crash
   const pool: Pool = { root, trash: places.trash, lent: new Map(), spare: [], released: 0 };
   pools.add(pool);
   return () => {
@@ -45,7 +48,10 @@ export async function openCheckoutPool(places: Places, run: string): Promise<() 
   };
 }
 
-/** Puts the untouched files of a spare checkout at `tree`, which must not exist. Null, and nothing is there, when there is none. */
+/**
+ * Moves a spare checkout to `tree`, which must not exist, and keeps only its unmodified files. Returns null, leaving nothing at
+ * `tree`, if there is no usable spare.
+ */
 export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<Pristine | null> {
   const pool = poolOf(canonical(tree));
   const spare = pool?.spare.pop();
@@ -59,13 +65,13 @@ export async function takeSpare(tree: string, { objectFormat }: Repository): Pro
   }
 }
 
-/** Records a new checkout for later reuse. False when it is in no pool. */
+/** Records a new checkout for later reuse. Returns false if its path is not in any pool. */
 export function registerCheckout(tree: string, index: Buffer, conversion: string): boolean {
   const path = canonical(tree);
   return poolOf(path)?.lent.set(path, { index, conversion, folderMode: lstatSync(path).mode }) !== undefined;
 }
 
-/** Moves a checkout into its pool if it can be reused. Otherwise it stays, for the caller to delete. */
+/** Moves a checkout into its pool if it can be reused. Otherwise leaves it for the caller to delete. */
 export function releaseCheckout(tree: string): void {
   const path = canonical(tree);
   const pool = poolOf(path);
@@ -77,7 +83,10 @@ export function releaseCheckout(tree: string): void {
   if (move(path, spare)) pool.spare.push({ ...pristine, path: spare });
 }
 
-/** A checkout that is released while `job` runs is not reused: a program that is still ending would write into another task's files. */
+/**
+ * Marks a checkout as in use while `job` runs. If it is released meanwhile it is not reused, because a program that is still
+ * exiting could write into another task's files.
+ */
 export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Promise<T> {
   const path = canonical(tree);
   users.set(path, (users.get(path) ?? 0) + 1);
@@ -90,7 +99,7 @@ export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Pro
   }
 }
 
-/** Resolves links above the last name only: a program may have replaced its checkout with a link. */
+/** Resolves symbolic links in the parent path only, because a program may have replaced the checkout itself with a link. */
 function canonical(path: string): string {
   const at = path.lastIndexOf(sep);
   return (realPath(path.slice(0, at)) ?? path.slice(0, at)) + path.slice(at);
@@ -106,6 +115,6 @@ function move(from: string, to: string): boolean {
     renameSync(from, to);
     return true;
   } catch {
-    return false; // it is gone, or a program took its permissions away; a new checkout is made instead
+    return false; // it is gone or a program removed its permissions, so a new checkout is made instead
   }
 }

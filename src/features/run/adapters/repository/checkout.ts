@@ -1,6 +1,7 @@
 /**
- * One tree in a directory of its own: a private git directory, so that tools which ask git for files or HEAD work, and nothing in it
- * can reach the user's refs, config or stash. Files have the content that the user's own checkout would give them.
+ * Checks out a git tree into a private directory with its own `.git`. Tools that ask git for files or HEAD work there, but cannot
+ * reach the user's refs, config or stash. Files get the same content as in the user's own checkout, including filters and line
+ * endings.
  */
 import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,12 +23,17 @@ import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, typ
 import { GITLINK, isNamed, parseIndex } from './index-file.ts';
 import { removeTree } from './remove-tree.ts';
 
-/** File times advance in steps of up to this. After it, no write leaves a file with the time that the checkout gave it. */
+/**
+ * The granularity of file timestamps. Waiting this long after a checkout ensures that any later write changes a file's timestamp.
+ */
 const CLOCK_TICK_MS = 10;
 
 export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
 
-/** For checks: HEAD is a commit on top of the user's, with their tags for `git describe` and the submodules that they have. */
+/**
+ * Checks out a tree for the checks. HEAD is a synthetic commit on top of the user's HEAD. The user's tags (for `git describe`)
+ * and initialised submodules are included.
+ */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   const repository = await repositoryAt(io, top);
   const { head, time, tags } = await historyOf(io, repository);
@@ -45,7 +51,7 @@ interface History {
   readonly tags: string;
 }
 
-/** Read once, so that all checkouts of a run stand on the same history. */
+/** Cached so that all checkouts of a run have the same history. */
 const histories = new WeakMap<Repository, History>();
 
 async function historyOf(io: GitIo, repository: Repository): Promise<History> {
@@ -75,10 +81,10 @@ async function checkOutSubmodules(io: GitIo, parent: Repository, into: string, i
 }
 
 export interface CheckedOut {
-  /** For further git commands in the checkout, as long as nobody else has had it. */
+  /** Options for further git commands in the checkout. Safe only until an untrusted program has run there. */
   readonly inTree: GitOptions;
   readonly index: Buffer;
-  /** Whether a file may differ from its object, by a filter or by line endings. */
+  /** Whether a file may differ from its blob because of a filter or line ending conversion. */
   readonly converts: boolean;
 }
 
@@ -89,12 +95,12 @@ export interface CheckoutRequest {
   readonly config?: readonly string[];
 }
 
-/** Nothing here is flushed to disk: after a power cut a checkout is made again. */
+/** Creates a checkout. Nothing is flushed to disk, because checkouts are recreated after a power failure. */
 export async function checkOut(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
   return writeCheckout(io, repository, await conversionsOf(io, repository), request, null);
 }
 
-/** As `checkOut`, with the same files, but starting from a spare checkout where the run has one. `releaseCheckout` returns it. */
+/** Like `checkOut`, but starts from a spare checkout if the run has one. Return it to the pool with `releaseCheckout`. */
 export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
   const conversions = await conversionsOf(io, repository);
   const spare = await takeSpare(request.into, repository);
@@ -115,7 +121,9 @@ function conversionKey({ objectFormat }: Repository, { settings, attributes }: C
   return JSON.stringify([settings, attributes, files]);
 }
 
-/** `present` is the index of the files that are already in the directory. */
+/**
+ * Writes the git directory and the files. `present` is the index of the files already in the directory, or null if it is empty.
+ */
 async function writeCheckout(
   io: GitIo,
   repository: Repository,
@@ -141,7 +149,7 @@ async function writeCheckout(
   const converts = index.includes('.gitattributes') || conversions.attributes !== '' || conversions.settings.length > 0;
   if (!converts) return { inTree, index, converts };
 
-  // Filters run in a second pass over their own files, so that a repository without any pays nothing for them.
+  // Filters run in a second pass over only the files that they apply to, so a repository without filters pays nothing.
   const entries = parseIndex(index, repository.objectFormat)!;
   const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
   const assigns = (path: string): boolean =>
@@ -163,7 +171,7 @@ async function writeCheckout(
   return { inTree, index: readFileSync(join(gitDir, 'index')), converts };
 }
 
-/** What git and the filter said, without git's repetition of the wrapped command. */
+/** Extracts the error messages of git and the filter, omitting lines that echo Skein's wrapper command. */
 export function filterFailure(stderr: string): string {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '' && !line.includes('|| exit; unset GIT_DIR'));
   return lines.slice(-5).join('; ').slice(0, 1000);

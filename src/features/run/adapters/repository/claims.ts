@@ -1,4 +1,7 @@
-/** Numbers of runs, as their refs claim them: also of a run that was killed before it wrote anything else. Reads only. */
+/**
+ * Read-only queries about run numbers. A run claims its number by creating the ref `refs/skein/base/<run>`, so the refs also
+ * reveal runs that were killed before they wrote anything else.
+ */
 import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
 import { baseRef, branchOf } from './names.ts';
 import { readRef } from './refs.ts';
@@ -13,13 +16,16 @@ export async function claimedRuns(io: GitIo, top: string): Promise<readonly stri
   return listed.out.split('\n').filter((run) => /^[1-9]\d{0,8}$/.test(run));
 }
 
-/** All working trees of this repository: they share its branches, and each has runs of its own. */
+/** Lists all working trees of the repository. They share its branches, but each has its own runs. */
 export async function workingTrees(io: GitIo, top: string): Promise<readonly string[]> {
   const listed = await git(io, ['worktree', 'list', '--porcelain'], await inside(io, top));
   return listed.out.split('\n').flatMap((line) => (line.startsWith('worktree ') ? [line.slice('worktree '.length)] : []));
 }
 
-/** When its number was taken, in ms since the epoch, 0 where no reflog tells; null when its branch holds a commit of its own. */
+/**
+ * For a run without commits, returns when it claimed its number, in ms since the epoch, or 0 if there is no reflog. Returns null
+ * if its branch has moved from the base.
+ */
 export async function emptyClaim(io: GitIo, top: string, run: string): Promise<number | null> {
   const repository = await repositoryAt(io, top);
   const tip = await readRef(io, repository, branchOf(run));

@@ -1,7 +1,7 @@
 /**
- * The repository's commit hooks, run for the commits that `skein land` is about to add. They run as the user in a private checkout
- * where the commit is staged, so a refusal leaves the user's working tree as it was. The hooks, their configuration and the scripts
- * they name are the user's versions, also when the commits change them.
+ * Runs the repository's commit hooks on the commits that `skein land` is about to add. They run as the user in a private checkout
+ * with the commit staged, so a rejection leaves the user's working tree untouched. The user's versions of the hooks, their
+ * configuration and their scripts are used, even if the commits change them.
  */
 import {
   accessSync,
@@ -37,7 +37,7 @@ export interface HookedCommit {
 }
 
 export type HookOutcome =
-  /** `kept`: changed files of which the hooks ran the user's version. */
+  /** `kept` lists the changed hook files for which the user's version was used. */
   | { readonly ok: true; readonly messages: readonly string[]; readonly kept: readonly string[] }
   | {
       readonly ok: false;
@@ -49,11 +49,11 @@ export type HookOutcome =
 
 export interface HookRun {
   readonly hooks: Hooks;
-  /** `refs/heads/main` */
+  /** A full ref name, such as `refs/heads/main`. */
   readonly branch: string;
-  /** Oldest first; the first one stands on the user's HEAD. */
+  /** Oldest first. The first commit's parent is the user's HEAD. */
   readonly commits: readonly HookedCommit[];
-  /** An empty place for the checkout, which the caller removes. */
+  /** An unused path for the checkout, which the caller removes afterwards. */
   readonly into: string;
   /** Puts the user's installed dependencies into the checkout. */
   readonly prepare?: ((tree: string) => Promise<unknown>) | undefined;
@@ -62,7 +62,7 @@ export interface HookRun {
 const HOOK_MS_MAX = 30 * 60_000; // a hook may run a test suite
 const LINES_MAX = 40;
 const SCRIPT_BYTES_MAX = 1024 * 1024;
-/** What hook managers (husky, pre-commit, lefthook, lint-staged, commitlint, overcommit) read to know what to run. */
+/** Configuration files of hook managers (husky, pre-commit, lefthook, lint-staged, commitlint, overcommit). */
 const HOOK_CONFIGURATION =
   /^\.(husky|lefthook)\/|(^|\/)(\.pre-commit-config\.ya?ml|\.?lefthook(-local)?\.\w+|\.overcommit\.yml|\.(husky|lintstaged|commitlint)rc(\.\w+)?|(lint-staged|commitlint)\.config\.\w+)$/;
 /** Settings that describe the user's own git directory, or would let the checkout reach a remote. */
@@ -90,7 +90,8 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
     const changed = nul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-status', '--no-renames', from, tree], inTree));
     const own = changed.filter((path, i) => i % 2 === 1 && parts(path));
     const staged = own.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
-    // The index keeps the commit's version, so that a hook which reads the staged diff sees all of it.
+    // Restore the user's hook files in the working tree only. The index keeps the commit's version, so a hook sees the full
+    // staged diff.
     await withPaths(['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'], own);
     await withPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
     for (const path of own) kept.add(path);
@@ -117,7 +118,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
   return { ok: true, messages, kept: [...kept].toSorted() };
 }
 
-/** Git with all of the user's configuration and environment, for hooks and signing. */
+/** Runs git with the user's full configuration and environment, for hooks and signing. */
 export function runAsUser(
   io: GitIo,
   cwd: string,
@@ -136,7 +137,7 @@ export function runAsUser(
   });
 }
 
-/** A checkout of `from` on a branch of the user's name, with their settings and hooks. */
+/** Checks out `from` on a branch with the same name as the user's, with the user's git settings and hooks. */
 async function hookCheckout(
   io: GitIo,
   repository: Repository,
@@ -155,14 +156,17 @@ async function hookCheckout(
     join(into, '.git', 'config'),
     `${settings.join('')}[core]\n\thooksPath = ${quoted(hooks.directory)}\n\tfsmonitor = false\n`,
   );
-  symlinkSync(hooks.directory, join(into, '.git', 'hooks')); // where hooks look for their own helpers
+  symlinkSync(hooks.directory, join(into, '.git', 'hooks')); // hooks look for their helpers in `.git/hooks`
   mkdirSync(dirname(join(into, '.git', branch)), { recursive: true });
   await prepare?.(into);
   const conversions = await conversionsOf(io, repository);
   return withFilters(inTree, repository, conversions, conversions.drivers.keys(), 'smudge');
 }
 
-/** Whether a path is part of the hooks: in their folder, their configuration, or a script that one of these names. */
+/**
+ * Returns a test of whether a path is part of the hooks: a file in their folder, their configuration, or a script that these
+ * refer to.
+ */
 async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
   const folder = `${relative(top, hooks.directory)}/`;
   const isOwn = (path: string): boolean => path.startsWith(folder) || HOOK_CONFIGURATION.test(path);
@@ -178,7 +182,7 @@ async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: str
     for (const path of tracked) {
       if (scripts.has(path) || !words.has(basename(path))) continue;
       if (!/\.(sh|bash|zsh|py|rb|pl|[cm]?[jt]s)$/.test(path) && !isExecutable(join(top, path))) continue;
-      // A script that the hook runs is named by its path, or by its name from the folder it is in.
+      // A script counts if it is referred to by its full path, or by its name from a file in the same folder.
       if (!text.includes(path) && dirname(join(top, path)) !== dirname(file)) continue;
       scripts.add(path);
       unread.push(join(top, path));

@@ -1,6 +1,7 @@
 /**
- * Makes the commits of a land plan what the user's own `git commit` would have made: hooks have accepted them, and they are signed
- * where `commit.gpgSign` asks for it. Trees stay as they were checked. It writes objects and moves nothing.
+ * Applies the user's commit rules to the commits that `skein land` plans to add, as `git commit` would: it runs the commit hooks,
+ * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
+ * ref.
  */
 import { type HookName, type HookOutcome, hooksOf, runAsUser, runHooks } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, writeCommit } from './commits.ts';
@@ -12,14 +13,17 @@ import { removeTree } from './remove-tree.ts';
 export interface CommitRules {
   /** False skips the hooks, like `git commit --no-verify`. */
   readonly hooks: boolean;
-  /** Where the hooks' checkout is made, and removed again. */
+  /** A temporary path for the checkout in which the hooks run. */
   readonly scratch: string;
   readonly prepare?: (tree: string) => Promise<unknown>;
-  /** The message for a commit whose tree differs from the one it had in the run. `later`: how many commits follow it. */
+  /**
+   * Rewrites the message of a commit whose tree differs from its tree in the run. `later` is the number of commits that follow
+   * it.
+   */
   readonly rebased?: (message: string, later: number) => string;
 }
 
-/** The plan with its final commits, and sentences that say what was done. */
+/** Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing failed. */
 export async function applyCommitRules(
   io: GitIo,
   top: string,
@@ -92,7 +96,7 @@ function unsigned(stderr: Buffer): LandRefusal {
   };
 }
 
-/** Puts back the trailers by which a landed task is recognised, if a hook removed them. */
+/** Restores the `Skein-Run` and `Skein-Task` trailers that identify a landed task, if a hook removed them. */
 function withIdentity(message: string, original: string): string {
   if (keysIn(message).at(-1) === keysIn(original).at(-1)) return message;
   return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;

@@ -1,34 +1,38 @@
-/** What a caller asks of the dependency step, and what the installer of each ecosystem answers. */
+/** The request and result types for providing a checkout's dependencies, shared by the installers of all ecosystems. */
 import type { Exec, Sandbox } from '../../../../../runtime/embedded/exec.ts';
 import type { PrivateCopies } from '../private-copies.ts';
 
 export interface DependencyRequest {
   /** A fresh checkout. */
   readonly clone: string;
-  /** The top of the user's repository. */
+  /** The root of the user's repository. */
   readonly repository: string;
-  /** `places.prepared`. */
+  /** The cache directory for installations and links that checkouts share (`places.prepared`). */
   readonly prepared: string;
   readonly sandbox: Sandbox['mode'];
   /** True when an installation may use the network. */
   readonly online: boolean;
-  /** The run's `setup:` line, which the caller runs afterwards. It permits the network, and what it installs is left to it. */
+  /**
+   * The run's `setup:` command, which the caller runs afterwards. Having one permits network access, and Skein skips what it
+   * installs.
+   */
   readonly setup: string | null;
   readonly exec: Exec;
   readonly signal?: AbortSignal;
   /** The user's environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly passEnv?: readonly string[];
-  /** True for an agent's workspace, in which a package manager may be run. */
+  /** True for an agent's workspace, where the agent may run a package manager. */
   readonly isWorkspace?: boolean;
 }
 
 /** Why the checkout does not have the dependencies that it declares. */
 export interface DependencyProblem {
   /**
-   * needs-network: something is missing from the package manager's cache, or the registry did not answer.
-   * unsupported: Skein cannot install it, and what is installed does not satisfy the manifest.
-   * broken: the manifest or lock file is invalid, or names a package or version that does not exist.
+   * The kind of problem:
+   * - `needs-network`: something is missing from the package manager's cache, or the registry did not respond.
+   * - `unsupported`: Skein cannot install it, and the installed packages do not satisfy the manifest.
+   * - `broken`: the manifest or lock file is invalid, or names a package or version that does not exist.
    */
   readonly kind: 'needs-network' | 'unsupported' | 'broken';
   /** What failed and what to do next, at most 2,000 characters. */
@@ -37,20 +41,23 @@ export interface DependencyProblem {
 
 export interface TreeDependencies {
   readonly notes: readonly string[];
-  /** With a problem, the checkout has the user's installed versions: checks that run in it say nothing about the declared ones. */
+  /** If set, the checkout has the user's installed versions instead, so its checks do not test the declared ones. */
   readonly problem: DependencyProblem | null;
-  /** Variables that programs in the checkout need, over all others, to find what was installed. */
+  /** Variables that programs in the checkout need to find the installed packages. They override all others. */
   readonly env: Readonly<Record<string, string>>;
-  /** Directories under `prepared` that the checkout uses. Programs must see them, and may write to them only through a layer. */
+  /**
+   * Directories under `prepared` that the checkout uses. Programs must be able to read them, and may write only through a
+   * throwaway overlay.
+   */
   readonly directories: readonly string[];
 }
 
 /** A request with its defaults applied and its paths resolved. */
 export interface Installing extends DependencyRequest {
   readonly env: NonNullable<DependencyRequest['env']>;
-  /** The checkout's files, relative to its top, down to the depth at which projects are looked for. */
+  /** The checkout's files, relative to its root, down to the depth at which projects are searched for. */
   readonly files: readonly string[];
-  /** Set when no throwaway layer protects what the user has installed: the checkout must then link to these instead. */
+  /** Set if no throwaway overlay protects the user's installed packages. The checkout must then link to these copies instead. */
   readonly copies?: PrivateCopies;
 }
 
@@ -58,7 +65,9 @@ export type Installer = (request: Installing) => Promise<Partial<TreeDependencie
 
 const OUTPUT_MAX = 1_200;
 
-/** `what`: the manifest or project. `why`: the tool's output or a sentence. */
+/**
+ * Builds a problem with a suggested fix. `what` names the manifest or project, and `why` is the tool's output or an explanation.
+ */
 export function problem(kind: DependencyProblem['kind'], what: string, why: string, online = false): DependencyProblem {
   const subject = `the dependencies of ${what.slice(0, 300)}`;
   const head = {

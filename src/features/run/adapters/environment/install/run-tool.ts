@@ -14,11 +14,14 @@ export interface Tool {
   /** Default: an empty directory. */
   readonly cwd?: string;
   readonly writable?: readonly string[];
-  /** The user's caches. Those that exist are seen through a throwaway layer. */
+  /** The user's cache directories. Those that exist are exposed through a throwaway overlay. */
   readonly caches?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly network: boolean;
-  /** Shows it the user's registry logins. Only for a step that downloads and runs no code of the change or its dependencies. */
+  /**
+   * Exposes the user's registry logins. Use it only for a step that downloads, and runs no code from the change or its
+   * dependencies.
+   */
   readonly logins?: boolean;
 }
 
@@ -27,7 +30,7 @@ export interface ToolResult {
   /** True when the program is not installed. */
   readonly isMissing: boolean;
   readonly stdout: string;
-  /** Both streams, for a message. */
+  /** Stderr and stdout combined, for error messages. */
   readonly output: string;
 }
 
@@ -91,7 +94,7 @@ export async function runTool(request: Installing, tool: Tool): Promise<ToolResu
   }
 }
 
-/** Why a download failed. Offline, a package that does not exist cannot be told from one that is not cached. */
+/** Classifies a failed download. Offline, a package that does not exist is indistinguishable from one that is not cached. */
 export function downloadProblem(what: string, result: ToolResult, network: boolean): DependencyProblem {
   if (result.isMissing) return problem('unsupported', what, result.output);
   return problem(network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network', what, result.output, network);

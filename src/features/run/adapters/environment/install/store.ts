@@ -1,7 +1,8 @@
 /**
- * Installations by the hash of their inputs, in `<prepared>/installed`. Each is built in a directory of its own and published by
- * creating a link to it, so concurrent and crashed installations need no lock. It is not moved, since tools record absolute paths.
- * Only the program that builds one can write to it; agents and checks see it through a throwaway layer.
+ * A cache of dependency installations in `<prepared>/installed`, keyed by the hash of their inputs. Each is built in its own
+ * directory and published by creating a symbolic link to it, so concurrent or crashed installations need no lock. The directory
+ * is never moved, because tools record absolute paths. Only the installer can write to it; agents and checks see it through a
+ * throwaway overlay.
  */
 import { createHash } from 'node:crypto';
 import { lstat, lutimes, mkdir, mkdtemp, readdir, readlink, realpath, rm, symlink } from 'node:fs/promises';
@@ -13,12 +14,15 @@ export type Installation =
   | { readonly ok: true; readonly directory: string }
   | { readonly ok: false; readonly problem: DependencyProblem };
 
-/** Fills `directory`; null when it went well. */
+/** Installs into `directory`. Returns null on success. */
 type Build = (directory: string) => Promise<DependencyProblem | null>;
 
 const DAY_MS = 24 * 3_600_000;
 const UNUSED_MS_MAX = 14 * DAY_MS;
-/** Installations kept per repository besides those used within a day. Each may be as large as the user's own. */
+/**
+ * Installations unused for over a day are kept only while the repository has fewer than this many. Each may be as large as the
+ * user's own.
+ */
 const KEPT_MAX = 4;
 
 export function keyOf(inputs: Iterable<string | Uint8Array>): string {
@@ -27,7 +31,7 @@ export function keyOf(inputs: Iterable<string | Uint8Array>): string {
   return hash.digest('hex').slice(0, 32);
 }
 
-/** The directory of a finished installation, or null. */
+/** Returns the directory of a finished installation and marks it as used, or returns null. */
 export async function findInstallation({ prepared }: Installing, key: string): Promise<string | null> {
   const link = join(prepared, 'installed', key);
   const directory = await realpath(link).catch(() => null);
@@ -37,10 +41,11 @@ export async function findInstallation({ prepared }: Installing, key: string): P
 
 const building = new Map<string, Promise<unknown>>();
 
-/** Builds the installation unless it exists. A failure is not kept. */
+/** Builds the installation unless it exists. Failures are not cached. */
 export async function installOnce(request: Installing, key: string, build: Build): Promise<Installation> {
   const link = join(request.prepared, 'installed', key);
-  // Callers take turns, and do not share a result: they differ in whether they may use the network, and one may be cancelled.
+  // Callers with the same key run one at a time rather than sharing a promise, because their network access may differ and one
+  // may be cancelled.
   const turn = (building.get(link) ?? Promise.resolve()).then(async (): Promise<Installation> => {
     const directory = await findInstallation(request, key);
     return directory === null ? publish(join(request.prepared, 'installed'), key, build) : { ok: true, directory };
@@ -63,7 +68,7 @@ async function publish(home: string, key: string, build: Build): Promise<Install
     const problem = await build(directory);
     if (problem !== null) return { ok: false, problem };
     await symlink(basename(directory), join(home, key)).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error; // otherwise another process was first
+      if (error.code !== 'EEXIST') throw error; // EEXIST means that another process published first
     });
     published = await realpath(join(home, key));
     return { ok: true, directory: published };
@@ -72,7 +77,7 @@ async function publish(home: string, key: string, build: Build): Promise<Install
   }
 }
 
-/** Removes installations that are no longer used, links that lead nowhere, and what crashed installations left. */
+/** Removes unused installations, dangling links and the leftovers of crashed installations. */
 async function prune(home: string): Promise<void> {
   const entries = await Promise.all(
     (await readdir(home)).map(async (name) => ({
