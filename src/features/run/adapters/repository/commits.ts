@@ -1,4 +1,7 @@
-/** Reading and writing commits. A commit never changes and a task refers to about ten, so recent ones are kept in memory. */
+/**
+ * Reads and writes git commit objects. Commits are immutable and each task refers to about ten, so recent ones are cached in
+ * memory.
+ */
 import { failure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
 
@@ -20,14 +23,14 @@ export type CommitText = Pick<Commit, 'tree' | 'parents' | 'authorLine' | 'commi
 export interface CommitParts {
   readonly tree: string;
   readonly parent: string | null;
-  /** The second parent. */
+  /** The second parent, for a merge commit. */
   readonly merged?: string | undefined;
   readonly message: string;
   readonly author: string;
   readonly time: number;
 }
 
-const KNOWN_MAX = 512; // several times the commits that a full landing queue refers to
+const KNOWN_MAX = 512; // several times the number of commits that a full landing queue refers to
 const known = new Map<string, Commit>();
 const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 
@@ -41,7 +44,7 @@ export async function readCommit(io: GitIo, sha: string, options: GitOptions): P
   return FULL_ID.test(sha) ? remember(sha, commit) : commit;
 }
 
-/** A commit whose author is the agent and whose committer is Skein. The same parts give the same commit. */
+/** Builds a commit with the agent as its author and Skein as its committer. The same parts always give the same commit. */
 export function commitOf(parts: CommitParts): CommitText {
   const author = parts.author.replaceAll(/[<>\p{Cc}]/gu, '').trim() || 'agent';
   return {
@@ -53,7 +56,7 @@ export function commitOf(parts: CommitParts): CommitText {
   };
 }
 
-/** The id that the commit has, whether or not it was written. */
+/** Computes the commit's id without writing it. */
 export function commitId(commit: CommitText): string {
   return encode(commit).object.sha;
 }
@@ -66,7 +69,10 @@ export async function writeCommit(objects: string, commit: CommitText, durable =
   return object.sha;
 }
 
-/** Values of one of Skein's trailers, in order. They are found above a paragraph that a `commit-msg` hook appended, too. */
+/**
+ * Returns the values of one of Skein's trailers, in order. They are found even if a `commit-msg` hook appended a paragraph after
+ * them.
+ */
 export function trailers(message: string, key: string): readonly string[] {
   const prefix = `${key}: `;
   const lines = message

@@ -1,6 +1,7 @@
 /**
- * A change as one commit on another commit, by plumbing alone: no working tree, no hooks, no signature, no user configuration,
- * fixed dates. The same payload gives the same commit id, so a re-run after a crash is harmless.
+ * Composes a task's change as a single commit on top of another commit. It uses only git plumbing, with fixed dates and no
+ * working tree, hooks, signing or user configuration. The same payload always gives the same commit id, so repeating it after a
+ * crash is harmless.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
@@ -12,7 +13,7 @@ import { composedRef, runtimeGitOf } from './names.ts';
 import { keepRef } from './refs.ts';
 import { mergeDisjoint } from './trees.ts';
 
-/** Three-way merge of trees: what leads from `base` to `change`, put on `onto`. Conflicts are named by path. */
+/** Three-way merge that applies the difference between `base` and `change` to `onto`. Conflicts are reported by path. */
 export async function mergeTrees(
   io: GitIo,
   options: GitOptions & { readonly objects: string },
@@ -26,7 +27,8 @@ export async function mergeTrees(
   if (ours.tree === from.tree) return { ok: true, tree: theirs.tree };
   const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
   if (disjoint !== null) return { ok: true, tree: disjoint };
-  // History may give another merge base, and git before 2.40 cannot be told one: three stand-ins have the right shape.
+  // The real history may give a different merge base, and git before 2.40 cannot be given one. Merge stand-in commits that have
+  // the right ancestry instead.
   const standIn = (tree: string, parent: string | null): Promise<string> =>
     writeCommit(options.objects, commitOf({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
   const root = await standIn(from.tree, null);
@@ -61,7 +63,7 @@ export async function commitTree(
 ): Promise<work.ComposeResult> {
   const repository = await repositoryAt(io, payload.repository);
   const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
-  // Somebody else made the same change first: a commit without a change would only be noise.
+  // `onto` already contains the same change, so do not create an empty commit.
   if (tree === onto.tree && payload.merge === undefined) return { ok: false, conflicts: [] };
   const commit = await writeCommit(
     repository.objects,
@@ -74,7 +76,7 @@ export async function commitTree(
       time: payload.time,
     }),
   );
-  // Until it lands only this keeps it from a `git gc --prune=now` of the user's.
+  // Until the commit lands, only this ref protects it from the user's `git gc --prune=now`.
   await keepRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit);
   return { ok: true, commit, tree };
 }

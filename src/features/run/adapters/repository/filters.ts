@@ -1,7 +1,7 @@
 /**
- * The user's git filters (Git LFS, git-crypt, any `filter.<name>`), applied to private checkouts. The commands come from the user's
- * configuration alone and run in the user's working tree, where their keys are and where no agent can replace a script. Git LFS
- * reads and writes the user's local store and never the network.
+ * Applies the user's git filters (Git LFS, git-crypt, any `filter.<name>`) to private checkouts. The commands come only from the
+ * user's configuration. They run in the user's working tree, which has their keys and where an agent cannot replace a script. Git
+ * LFS uses the user's local store and never the network.
  */
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -11,7 +11,7 @@ import { git, type GitIo, gitOk, type GitOptions, type Repository } from './git.
 
 type Driver = Partial<Record<'clean' | 'smudge' | 'process' | 'required', string>>;
 
-/** How the user's git converts between working files and objects, besides what `.gitattributes` files say. */
+/** The user's settings for converting between working files and blobs, apart from `.gitattributes` files. */
 export interface Conversions {
   readonly drivers: ReadonlyMap<string, Driver>;
   /** Line ending settings and the global attributes file, as `-c` values. */
@@ -27,12 +27,15 @@ const KEYS = '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 const POINTER = /^version \S+\n(?:ext-.*\n)*oid sha256:([0-9a-f]{64})\nsize \d+\n$/;
 const POINTER_BYTES_MAX = 1024; // by the Git LFS specification
-/** What `git.ts` sets to keep the user's repository and configuration out; a filter needs both. */
+/**
+ * Variables that `git.ts` sets to isolate git from the user's repository and configuration. A filter needs both, so they are
+ * unset for it.
+ */
 const PRIVATE =
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_CONFIG_GLOBAL GIT_CONFIG_SYSTEM GIT_CONFIG_PARAMETERS ' +
   'GIT_ATTR_NOSYSTEM GIT_LITERAL_PATHSPECS GIT_PREFIX';
 
-/** A `Repository` is replaced when its configuration file changes. */
+/** Cached config values. They cannot go stale, because a new `Repository` object is created when the config file changes. */
 const configured = new WeakMap<Repository, ReadonlyMap<string, string>>();
 
 export async function conversionsOf(io: GitIo, repository: Repository): Promise<Conversions> {
@@ -64,7 +67,7 @@ export async function conversionsOf(io: GitIo, repository: Repository): Promise<
 
 export const namesFilter = (attributes: string): boolean => attributes.includes('filter=');
 
-/** The filter of each path that has one, by the `.gitattributes` files in `options.index`. */
+/** Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in `options.index`. */
 export async function filtersOf(io: GitIo, options: GitOptions, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
   const stdin = paths.map((path) => `${path}\0`).join('');
   const parts = (await gitOk(io, ['check-attr', '--cached', '--stdin', '-z', 'filter'], { ...options, stdin })).split('\0');
@@ -74,7 +77,10 @@ export async function filtersOf(io: GitIo, options: GitOptions, paths: readonly 
   return filters;
 }
 
-/** Options under which git runs the named filters. A failing clean filter is always an error: git would store the file as it is. */
+/**
+ * Returns git options that enable the named filters. Clean filters are always marked as required, because after a failure git
+ * would otherwise store the unfiltered file.
+ */
 export function withFilters(
   options: GitOptions,
   repository: Repository,
@@ -93,7 +99,7 @@ export function withFilters(
   return { ...options, config: [...(options.config ?? []), ...config, ...lfs], userEnvironment: true };
 }
 
-/** Configuration for a checkout's own git, so that `git status` and `git diff` there compare converted content. */
+/** Returns config sections for a checkout's own `.git`, so that `git status` and `git diff` there compare converted content. */
 export function filterSections(repository: Repository, conversions: Conversions, names: Iterable<string>): string {
   return [...new Set(names)]
     .flatMap((name) => [
@@ -103,7 +109,7 @@ export function filterSections(repository: Repository, conversions: Conversions,
     .join('');
 }
 
-/** A line for an attributes file that gives exactly this path the filter, or none. */
+/** Returns an attributes line that sets the filter of exactly this path, or unsets it if `filter` is undefined. */
 export function attributeLine(path: string, filter: string | undefined): string {
   return `${quoted(`/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`)} ${filter === undefined ? '!filter' : `filter=${filter}`}\n`;
 }
@@ -117,7 +123,7 @@ export function lacksLfsContent(conversions: Conversions, filter: string, file: 
   return oid === undefined || !existsSync(join(conversions.lfsStore, 'objects', oid.slice(0, 2), oid.slice(2, 4), oid));
 }
 
-/** Why files with this filter cannot be changed, and the remedy. */
+/** Returns the error message, with a fix, for a filter that is assigned to files but not configured. */
 export function notConfigured(filter: string): string {
   const remedy =
     filter === 'lfs'
@@ -139,13 +145,14 @@ function commandsOf(repository: Repository, driver: Driver): readonly (readonly 
   return (['clean', 'smudge', 'process'] as const).flatMap((part) => {
     const command = driver[part];
     if (command === undefined) return [];
-    // Git LFS stays in the checkout: it takes the length of its input from the file of that name in the current directory.
+    // Git LFS must run in the checkout, because it takes the length of its input from the file of that name in the current
+    // directory.
     if (isLfs(driver)) return [[part, command.replace(/ --skip\b/, '')] as const];
     return [[part, `${part === 'process' ? enter : enter.replaceAll('%', '%%')}${command}`] as const];
   });
 }
 
-/** In double quotes, as configuration and attributes files read them. */
+/** Quotes a value for a git config or attributes file. */
 export const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
 
 function textOf(path: string): string {

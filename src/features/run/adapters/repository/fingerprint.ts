@@ -1,6 +1,7 @@
 /**
- * What agents without a sandbox could have touched in the user's repository, before and after. It detects, it does not prevent.
- * The user goes on working meanwhile: their index, HEAD and commits on what they have checked out are told apart from the rest.
+ * Snapshots the parts of the user's repository that an unsandboxed agent could tamper with, so that they can be compared before
+ * and after an attempt. This detects changes but does not prevent them. The user may keep working meanwhile, so changes to their
+ * index, HEAD and checked-out branch are reported separately.
  */
 import { createHash } from 'node:crypto';
 import { lstat, readdir, readFile } from 'node:fs/promises';
@@ -8,19 +9,24 @@ import { isAbsolute, join, resolve } from 'node:path';
 import { git, type GitIo, repositoryAt } from './git.ts';
 
 export interface Fingerprint {
-  /** Object by ref; symbolic refs by what they point to. */
+  /** Maps each ref to its object id, or a symbolic ref to its target. */
   readonly refs: Readonly<Record<string, string>>;
-  /** Hash by name: `config`, `hooks/pre-commit`, `info/exclude`. */
+  /** Maps a file name, such as `config`, `hooks/pre-commit` or `info/exclude`, to its mode and hash. */
   readonly files: Readonly<Record<string, string>>;
-  /** The user's own place in it, by working tree. */
+  /** The content of HEAD, per working tree. */
   readonly heads: Readonly<Record<string, string>>;
   readonly indexes: Readonly<Record<string, string>>;
-  /** The newest lines of HEAD's log, `<old> <new> <who> <when>\t<message>`: how git itself names a commit, a merge, a reset. */
+  /**
+   * The latest lines of HEAD's reflog, `<old> <new> <who> <when>\t<message>`. The message names the operation, such as commit or
+   * reset.
+   */
   readonly headLog: readonly string[];
 }
 
-const HEAD_LOG_MAX = 200; // commits that a person makes during one attempt
-/** What git writes in the log when a person goes on with their work. A bare `update-ref` writes nothing, a `reset` says so. */
+const HEAD_LOG_MAX = 200; // more commits than a person makes during one attempt
+/**
+ * Reflog messages of the user's ordinary work. A bare `update-ref` leaves no message, and `reset` is deliberately not included.
+ */
 const ORDINARY = /^(commit|merge|pull|rebase|cherry-pick|revert|am|checkout|switch)\b/;
 
 async function hashOf(path: string): Promise<string | null> {
@@ -86,7 +92,9 @@ const verb = (was: string | undefined, is: string | undefined): string =>
   was === undefined ? 'was created' : is === undefined ? 'was deleted' : 'was changed';
 const where = (tree: string): string => (tree === '.' ? '' : ` of ${tree}`);
 
-/** Changes that no user's ordinary work explains. `ownRefs` are prefixes of refs that the runtime moves itself. */
+/**
+ * Lists the changes that the user's ordinary work does not explain. `ownRefs` are the prefixes of refs that Skein moves itself.
+ */
 export function compareFingerprints(before: Fingerprint, after: Fingerprint, ownRefs: readonly string[]): readonly string[] {
   const changes: string[] = [];
   for (const ref of differences(before.refs, after.refs)) {
@@ -103,7 +111,7 @@ export function compareFingerprints(before: Fingerprint, after: Fingerprint, own
   return changes;
 }
 
-/** What the user did themselves meanwhile: reported, never held against an agent. */
+/** Lists the changes attributed to the user's own work. They are reported, but never blamed on an agent. */
 export function ordinaryChanges(before: Fingerprint, after: Fingerprint): readonly string[] {
   return [
     ...differences(before.heads, after.heads).map(

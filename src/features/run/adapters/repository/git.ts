@@ -1,7 +1,8 @@
 /**
- * Starting git: one function, one fixed environment. Nothing a user or an agent has configured runs through here: no hooks,
- * no fsmonitor, no filters from a global file, no signing, no prompt, no network, no automatic gc, no replaced objects.
- * Whatever is written is flushed before git returns, because a ref that survives a power cut must not outlive its objects.
+ * Runs git in a fixed, isolated environment, and locates the parts of a repository. By default nothing that a user or an agent
+ * has configured takes effect: hooks, fsmonitor, global filters, signing, prompts, network access, automatic gc and replacement
+ * objects are all disabled. Callers that write pass `DURABLE`, which flushes before git returns, so that a ref never survives a
+ * power failure without its objects.
  */
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { randomUUID } from 'node:crypto';
@@ -9,7 +10,7 @@ import { isAbsolute, join, resolve } from 'node:path';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 
-/** What is needed to start git; an `ActivityIo` is one. */
+/** What is needed to start git. An `ActivityIo` satisfies it. */
 export interface GitIo {
   readonly exec: Exec;
   readonly signal?: AbortSignal;
@@ -17,20 +18,26 @@ export interface GitIo {
 
 export interface GitOptions {
   readonly cwd: string;
-  /** GIT_DIR; without it git looks for a repository from `cwd` upwards. */
+  /** GIT_DIR. Without it, git searches for a repository from `cwd` upwards. */
   readonly gitDir?: string;
   readonly workTree?: string;
   readonly index?: string;
-  /** GIT_OBJECT_DIRECTORY: where new objects go. */
+  /** GIT_OBJECT_DIRECTORY, where new objects are written. */
   readonly objects?: string;
   readonly stdin?: string;
   /** Extra `-c` settings. */
   readonly config?: readonly string[];
-  /** Read the user's global file too: their trust in directories, ignore rules and filters. Only for what the user calls. */
+  /**
+   * Also read the user's global config, with its trusted directories, ignore rules and filters. Only for operations that the user
+   * invokes.
+   */
   readonly asUser?: boolean;
   /** Pass the user's environment, which their filters may need for keys. Implied by `asUser`. */
   readonly userEnvironment?: boolean;
-  /** Output over this kills git; the caller asks for `outputLimit` in the result. Default 256 MiB: a list of a million paths. */
+  /**
+   * Git is killed if it prints more than this, and the result has `outputLimit` set. Default: 256 MiB, enough for a million
+   * paths.
+   */
   readonly outputBytesMax?: number;
 }
 
@@ -43,7 +50,7 @@ export interface GitResult {
 }
 
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
-const TIMEOUT_MS = 300_000; // a 100 MB file on a slow disk takes seconds; nothing here takes minutes
+const TIMEOUT_MS = 300_000; // generous: even a 100 MB file on a slow disk takes only seconds
 export const GIT_NAME = 'Skein';
 export const GIT_EMAIL = 'skein@localhost';
 export const DURABLE: readonly string[] = ['core.fsync=committed,reference', 'core.fsyncMethod=batch'];
@@ -65,7 +72,7 @@ const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.e
 /** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
 const LOCATING = /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
 
-/** The environment of this process, without the variables that match. */
+/** Returns this process's environment, minus the variables that match `without`. */
 export function userEnvironment(without: RegExp = LOCATING): Record<string, string> {
   return Object.fromEntries(
     Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined && !without.test(entry[0])),
@@ -105,7 +112,9 @@ function environment(options: GitOptions): Record<string, string> {
   return env;
 }
 
-/** Runs git and returns whatever its exit code is. Throws `ActivityError` when it could not be started or was killed. */
+/**
+ * Runs git and returns the result regardless of the exit code. Throws `ActivityError` if git could not be started or was killed.
+ */
 export async function git(io: GitIo, args: readonly string[], options: GitOptions): Promise<GitResult> {
   const settings = [...SAFE, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
   const max = options.outputBytesMax ?? OUTPUT_BYTES_MAX;
@@ -133,7 +142,7 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
   };
 }
 
-/** Runs git where anything but exit code 0 is a failure; returns what it printed, without the last newline. */
+/** Runs git and returns its output without the final newline. Throws unless it exits with 0. */
 export async function gitOk(io: GitIo, args: readonly string[], options: GitOptions): Promise<string> {
   const done = await git(io, args, options);
   if (done.code !== 0 || done.outputLimit) throw failure(args, options, done);
@@ -142,31 +151,34 @@ export async function gitOk(io: GitIo, args: readonly string[], options: GitOpti
 
 export function failure(args: readonly string[], options: GitOptions, done: GitResult): ActivityError {
   const text = done.outputLimit ? 'its output exceeded the limit' : done.err.trim().slice(0, 2000);
-  // A lock is held for milliseconds by whoever else works in this repository; everything else says the same a second time.
+  // Only lock contention is worth retrying, since other processes hold git's locks for milliseconds. Other errors would recur.
   const retryable = /\.lock'?: File exists|cannot lock ref/.test(text);
   return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${done.code}: ${text}`, {
     retryable,
   });
 }
 
-/** Where a user's repository keeps its parts. All paths absolute. */
+/** The locations and properties of a user's repository. Paths are absolute. */
 export interface Repository {
+  /** The root of the working tree. */
   readonly top: string;
-  /** Of this working tree: index and HEAD. */
+  /** The git directory of this working tree, with its index and HEAD. */
   readonly gitDir: string;
-  /** Shared by all working trees: refs, config, hooks. */
+  /** The git directory that all working trees share, with the refs, config and hooks. */
   readonly commonDir: string;
   readonly objects: string;
   readonly objectFormat: 'sha1' | 'sha256';
-  /** What git found out about this file system when the repository was made. */
+  /** The file system settings that git detected when the repository was created, such as `core.ignorecase true`. */
   readonly traits: readonly string[];
-  /** Refs are files with ordinary permissions: no reftable and no `core.sharedRepository`. */
+  /** Whether refs are plain files with ordinary permissions, meaning no reftable and no `core.sharedRepository`. */
   readonly plainRefs: boolean;
-  /** As its own configuration says it: from `top`, or absolute. */
+  /** The repository's `core.hooksPath`, either absolute or relative to `top`. */
   readonly hooksPath: string | null;
 }
 
-/** By top, with the `config` file that it was found with: a repository is asked for a dozen times in a run and stays where it is. */
+/**
+ * Caches repositories by root directory, since a run looks one up many times. An entry is valid until the `config` file changes.
+ */
 const known = new Map<string, { readonly repository: Repository; readonly config: string }>();
 
 function configOf(commonDir: string): string {
@@ -174,7 +186,7 @@ function configOf(commonDir: string): string {
   return file === undefined ? '' : `${file.ino} ${file.size} ${file.ctimeMs}`;
 }
 
-/** Finds the parts of the repository that `cwd` lies in, or says in git's words why there is none. */
+/** Locates the repository that contains `cwd`, or returns git's error message. */
 export async function findRepository(io: GitIo, cwd: string): Promise<Repository | { readonly error: string }> {
   const before = known.get(cwd);
   if (before !== undefined && before.config === configOf(before.repository.commonDir)) return before.repository;
@@ -201,14 +213,14 @@ export async function findRepository(io: GitIo, cwd: string): Promise<Repository
   return repository;
 }
 
-/** As `findRepository`, for activities: there a missing repository is a failure. */
+/** Like `findRepository`, but throws an `ActivityError` if there is no repository. */
 export async function repositoryAt(io: GitIo, top: string): Promise<Repository> {
   const found = await findRepository(io, top);
   if ('error' in found) throw new ActivityError(`${top} is no longer a usable repository: ${found.error}`, { retryable: false });
   return found;
 }
 
-/** The object directory and every alternate it leans on, however deep: a clone of a clone of a clone still finds its objects. */
+/** Returns the object directory and all its alternates, recursively, so that a clone of a clone still finds its objects. */
 export function objectDirectories(objects: string): readonly string[] {
   const seen: string[] = [];
   const visit = (directory: string): void => {
@@ -225,8 +237,8 @@ export function objectDirectories(objects: string): readonly string[] {
 }
 
 /**
- * Writes a git directory by hand: `git init` would copy the user's templates, hooks among them, and costs a process.
- * It has no remote and no hooks, reads the user's objects as alternates and writes its own.
+ * Creates a git directory without `git init`, which would copy the user's templates, including hooks, and cost a process. The
+ * result has no remotes or hooks. It reads the user's objects as alternates and writes to its own object directory.
  */
 export function makeGitDirectory(
   path: string,
@@ -250,8 +262,8 @@ export function makeGitDirectory(
 }
 
 /**
- * The runtime's own git directory for a run. Merges, diffs and taking go through it, so that neither the user's working tree
- * (its attributes), their configuration, nor an agent's can change what comes out.
+ * Creates Skein's own git directory for a run, if it does not exist. Merges, diffs and the collection of changes use it, so that
+ * the user's attributes and configuration, or an agent's, cannot affect their results.
  */
 export function runtimeDirectory(path: string, repository: Repository): string {
   if (existsSync(join(path, 'HEAD'))) return path;
@@ -260,7 +272,7 @@ export function runtimeDirectory(path: string, repository: Repository): string {
   try {
     renameSync(beside, path);
   } catch {
-    rmSync(beside, { recursive: true, force: true }); // another process was first
+    rmSync(beside, { recursive: true, force: true }); // another process created it first
   }
   return path;
 }

@@ -1,10 +1,13 @@
-/** The entries of a git index, versions 2 and 3 (gitformat-index). Reading the file saves a git process for every checkout. */
+/**
+ * Parses git index files of versions 2 and 3 (see gitformat-index). Reading the file directly saves a git process for every
+ * checkout.
+ */
 
 export interface Entry {
   readonly mode: string;
   readonly sha: string;
   readonly path: string;
-  /** Change time and inode of the file when git wrote it, as `stampOf` gives them. */
+  /** The file's ctime and inode when git wrote it, in the format of `stampOf`. */
   readonly stamp: string;
 }
 
@@ -13,7 +16,7 @@ export const GITLINK = '160000';
 const STAT_BYTES = 40;
 const EXTENDED = 0x4000;
 
-/** Null when the bytes are not an index of a known version. */
+/** Returns null if the bytes are not an index of a supported version. */
 export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): readonly Entry[] | null {
   if (bytes.length < 12 || bytes.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(bytes.readUInt32BE(4))) return null;
   const flagsAt = STAT_BYTES + (objectFormat === 'sha256' ? 32 : 20);
@@ -29,7 +32,7 @@ export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): read
   return entries;
 }
 
-/** Decodes its fields on use: most callers read the path of every entry, and the rest of only a few. */
+/** Decodes its fields lazily, because most callers read every path but the other fields of only a few entries. */
 class IndexEntry implements Entry {
   readonly path: string;
   readonly #bytes: Buffer;
@@ -60,7 +63,10 @@ class IndexEntry implements Entry {
   }
 }
 
-/** Null on a file system that keeps whole seconds: there an equal stamp does not show that a file is untouched. */
+/**
+ * Formats a file's ctime and inode for comparison with an index entry. Returns null on a file system with whole-second
+ * timestamps, where an equal stamp would not prove that the file is unmodified.
+ */
 export function stampOf({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly ino: bigint }): string | null {
   const nanoseconds = ctimeNs % 1_000_000_000n;
   return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;

@@ -1,4 +1,7 @@
-/** The user's repository: private workspaces of it, changes out of them, and the only writes that ever reach it. */
+/**
+ * Entry point of the git adapter. It creates private workspaces from the user's repository, collects changes from them, and
+ * performs all of Skein's writes to that repository.
+ */
 export {
   bundleRefs,
   checkedOutAmong,

@@ -1,23 +1,23 @@
-/** Recognises a run's commits on the user's branches, also after they were rebased, signed, reworded or squashed. */
+/** Recognises a run's commits on the user's branches, even after they were rebased, signed, reworded or squashed. */
 import { type GitIo, repositoryAt } from './git.ts';
 import { keysIn, landingOf, type Logged, logOf } from './landing.ts';
 import { baseRef, branchOf } from './names.ts';
 import { readRef } from './refs.ts';
 import type { LandedCommit } from './transplant.ts';
 
-/** The commits of a run's branch, without those that it merged. */
+/** The first-parent commits of a run's branch, which excludes commits that it merged. */
 export class RunHistory {
   readonly tip: string;
   /** Oldest first. */
   readonly commits: readonly Logged[];
-  /** Those that a task made. */
+  /** The commits that tasks created. */
   readonly landings: readonly LandedCommit[];
   /** Null if the ref that marks the run's base is gone. */
   readonly base: string | null;
-  /** The commits of other branches since the run's base. */
+  /** Lists the commits of other branches since the run's base. */
   readonly since: (...heads: readonly string[]) => Promise<readonly Logged[]>;
 
-  /** Null if the run has no branch. */
+  /** Returns null if the run has no branch. */
   static async read(io: GitIo, top: string, run: string): Promise<RunHistory | null> {
     const repository = await repositoryAt(io, top);
     const [tip, base] = [await readRef(io, repository, branchOf(run)), await readRef(io, repository, baseRef(run))];
@@ -32,7 +32,7 @@ export class RunHistory {
   }
 }
 
-/** A test of whether one of these commits was made from a commit of a run. */
+/** Returns a test of whether any of `commits` was derived from a given commit of a run, judging by its Skein trailers. */
 export function madeFrom(commits: readonly Logged[]): (original: Logged) => boolean {
   const byKey = new Map<string, Logged[]>();
   for (const commit of commits) for (const key of keysIn(commit.message)) byKey.set(key, [...(byKey.get(key) ?? []), commit]);
@@ -43,7 +43,7 @@ export function madeFrom(commits: readonly Logged[]): (original: Logged) => bool
     );
 }
 
-/** How many commits of the run's branch no other branch has, in any form. */
+/** Counts the commits on the run's branch that no other branch contains, either as they are or in rewritten form. */
 export async function unlandedCommits(io: GitIo, top: string, run: string): Promise<number> {
   const repository = await repositoryAt(io, top);
   const tip = await readRef(io, repository, branchOf(run));

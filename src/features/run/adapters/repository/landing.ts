@@ -1,9 +1,10 @@
 /**
- * Moving the run's branch. The ref is the commit point: before it nothing has landed, after it everything has, and whoever
- * comes back after a crash reads from it which of the two it is. It never touches a working tree or a ref of the user's.
+ * Lands checked changes by moving the run's branch. The ref update is the commit point: before it nothing has landed, and after
+ * it the whole batch has. Recovery after a crash reads the ref to tell which. This file never touches a working tree or any of
+ * the user's refs.
  *
  *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
- *     └ crash: nothing landed, run again      └ crash: landed; running again says `already`
+ *     └ crash: nothing landed, run again      └ crash: landed; running again returns `already`
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction } from '../../../../runtime/embedded/activity.ts';
@@ -15,10 +16,10 @@ import { checkedOutIn, moveRef, readRef } from './refs.ts';
 export type LandStep = 'verified' | 'ref moved' | 'done';
 export const LAND_STEPS: readonly LandStep[] = ['verified', 'ref moved', 'done'];
 
-const REASON_MAX = 1000; // in the reflog, for people
+const REASON_MAX = 1000; // length limit of the reflog message
 
 export interface LandOptions {
-  /** Called between the steps, for tests that stop there. */
+  /** Called after each step, so that tests can interrupt the landing there. */
   readonly checkpoint?: (step: LandStep) => void | Promise<void>;
 }
 
@@ -26,7 +27,7 @@ export interface Landing {
   readonly task: string;
   readonly fence: number;
   readonly commit: string;
-  /** The commit's `Skein-Run`: task ids repeat from run to run. */
+  /** The commit's `Skein-Run` trailer, needed because task ids repeat between runs. */
   readonly run: string;
 }
 
@@ -35,7 +36,7 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
     const repository = await repositoryAt(io, payload.repository);
     const { branch, expected, chain } = payload;
     const copies = await copiesOf(io, repository, payload);
-    // Only looked at: the branch is moved by compare-and-swap, whatever changes between here and there.
+    // This is only an early check. The compare-and-swap below handles any change after it.
     const found = await readRef(io, repository, branch);
     if (found !== expected) return foundMoved(io, repository, payload, copies, found);
     const [elsewhere] = await checkedOutIn(io, repository, branch);
@@ -66,7 +67,10 @@ interface Copy {
   readonly text: CommitText;
 }
 
-/** The commits that land: the checked trees with their final messages. Throws unless the chain is all that `commit` adds. */
+/**
+ * Builds the commits to land: the checked trees with their final messages. Throws if `payload.commit` adds anything beyond
+ * `payload.chain`.
+ */
 async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly Copy[]> {
   const { branch, commit, expected, chain } = payload;
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
@@ -96,8 +100,8 @@ async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPay
 }
 
 /**
- * The branch is not at `expected`. An earlier try whose outcome got lost may have landed the chain or its first commits, with other
- * messages, so they are recognised by their trailers as well as by id.
+ * Handles a branch that is not at `expected`. An earlier try whose outcome was lost may have landed all or part of the chain,
+ * possibly with different messages, so commits are recognised by their trailers as well as by id.
  */
 async function foundMoved(
   io: GitIo,
@@ -127,7 +131,9 @@ async function foundMoved(
   return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };
 }
 
-/** What a run's branch says has landed, oldest first: commits with `Skein-Task: <id> <fence>` since the run's base. */
+/**
+ * Reads from a run's branch what has landed, oldest first: the commits since its base with a `Skein-Task: <id> <fence>` trailer.
+ */
 export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
   const repository = await repositoryAt(io, top);
   const [tip, base] = await Promise.all([readRef(io, repository, branchOf(run)), readRef(io, repository, baseRef(run))]);
@@ -135,13 +141,15 @@ export async function recoverLandings(io: GitIo, top: string, run: string): Prom
   return (await logOf(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(landingOf);
 }
 
-/** Without a base only the newest are read: more tasks than this a run does not have. */
+/** Limits how many of the newest commits are read, for example when the base is unknown. No run has more tasks than this. */
 const LANDINGS_MAX = 10_000;
 
-/** Names a landing in every commit that was made from it, whatever its id. */
+/** Identifies a landing independently of its commit id, so that it is also recognised in rewritten commits. */
 const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
 
-/** The keys of all landings that a message names: several after a squash, which indents the messages that it joins by four. */
+/**
+ * Returns the keys of all landings named in a commit message. A squashed commit has several, in messages indented by four spaces.
+ */
 export function keysIn(message: string): readonly string[] {
   let run = '';
   const keys: string[] = [];
@@ -154,7 +162,7 @@ export function keysIn(message: string): readonly string[] {
 
 export interface Logged {
   readonly commit: string;
-  /** The author date, which rebasing and signing keep. */
+  /** The author date, which rebasing and signing preserve. */
   readonly authored: string;
   readonly message: string;
 }

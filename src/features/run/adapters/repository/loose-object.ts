@@ -1,4 +1,4 @@
-/** Writes objects as git does (gitformat-loose), without starting it: a process costs far more than a small object. */
+/** Writes loose git objects directly (see gitformat-loose), because starting git costs far more than writing a small object. */
 import { createHash, randomUUID } from 'node:crypto';
 import {
   chmodSync,
@@ -22,13 +22,13 @@ export interface LooseObject {
   readonly bytes: Buffer;
 }
 
-/** zlib's default tables and buffers take 280 kB for each call, and most objects are a few hundred bytes. */
+/** Smaller zlib settings. The default tables and buffers take 280 kB per call, and most objects are a few hundred bytes. */
 const SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: 2048 } as const;
 const SMALL_BYTES = 16 * 1024;
 
 const flush = promisify(fsync);
 
-/** `like`: any id of the same repository, whose length tells the hash function. */
+/** Encodes and hashes an object. `like` is any object id from the same repository; its length selects SHA-1 or SHA-256. */
 export function looseObject(type: 'blob' | 'tree' | 'commit', content: Buffer, like: string): LooseObject {
   const bytes = Buffer.concat([Buffer.from(`${type} ${content.length}\0`), content]);
   return {
@@ -45,7 +45,8 @@ export async function writeObject(objects: string, { sha, bytes }: LooseObject, 
   // In a repository that several users share, new folders and objects get the permissions of the object directory.
   const { mode } = statSync(objects);
   if (!existsSync(directory) && mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
-  const temporary = join(directory, `tmp_obj_${randomUUID()}`); // git's own prefix: `git prune` removes what a crash leaves
+  // With git's own prefix, so `git prune` removes the leftovers of a crash.
+  const temporary = join(directory, `tmp_obj_${randomUUID()}`);
   const file = openSync(temporary, 'wx', mode & 0o444);
   try {
     writeFileSync(file, deflateSync(bytes, bytes.length <= SMALL_BYTES ? SMALL : { level: 1 }));

@@ -1,4 +1,4 @@
-/** Merges of two commits by their history, as `git merge` makes them, without a working tree. */
+/** Merges two commits according to their history, as `git merge` does, but without a working tree. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { commitOf, readCommit, writeCommit } from './commits.ts';
 import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
@@ -7,18 +7,21 @@ import { resolveConflicts } from './resolve.ts';
 export type ObjectOptions = GitOptions & { readonly objects: string };
 
 export type Merged =
-  | { readonly ok: true; readonly tree: string } /** Its `tree` has conflict markers. */
+  | { readonly ok: true; readonly tree: string } /** On a conflict, `tree` contains conflict markers. */
   | { readonly ok: false; readonly conflicts: readonly string[]; readonly tree: string };
 
 const CONFLICTS_LISTED = 50;
 
-/** For a caller outside the run's host, whose own git directory is removed when the run ends. */
+/**
+ * Returns git options for the user's object store. For callers outside the run's host, whose own git directory is removed when
+ * the run ends.
+ */
 export async function objectsOf(io: GitIo, top: string): Promise<ObjectOptions> {
   const { commonDir, objects } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir, objects };
 }
 
-/** Conflict markers are labelled with the two ids. */
+/** Conflict markers are labelled with the two commit ids. */
 export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: string, theirs: string): Promise<Merged> {
   const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', ours, theirs];
   const merged = await git(io, args, { ...options, config: DURABLE });
@@ -28,7 +31,7 @@ export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: stri
   return { ok: false, conflicts: [...new Set(paths)], tree };
 }
 
-/** Null if the two have no history in common. */
+/** Returns null if the commits have no common ancestor. */
 export async function mergeBase(io: GitIo, options: GitOptions, one: string, other: string): Promise<string | null> {
   const args = ['merge-base', one, other];
   const found = await git(io, args, options);
@@ -40,7 +43,10 @@ export async function contains(io: GitIo, options: GitOptions, head: string, com
   return head === commit || (await mergeBase(io, options, head, commit)) === commit;
 }
 
-/** Writes the commits from which a merge task starts. The same arguments give the same commits. */
+/**
+ * Writes the commits that a merge task starts from: `base`, which resolves conflicts in favour of `commit`, and `start`, which
+ * has the conflict markers. The same arguments always give the same commits.
+ */
 export async function startMerge(io: GitIo, options: ObjectOptions, onto: string, commit: string): Promise<work.MergeStart> {
   const merged = await mergeCommits(io, options, onto, commit);
   const conflicts = merged.ok ? [] : merged.conflicts;

@@ -1,6 +1,6 @@
 /**
- * Finds the files that git does not track and that a move of the working tree would overwrite or delete. Git protects untracked
- * files, but treats ignored ones as disposable. The file system is asked, so its own rules for case and Unicode apply.
+ * Finds the untracked files that moving a working tree to another commit would overwrite or delete. Git protects untracked files,
+ * but treats ignored ones as disposable. Lookups go through the file system, so its own case and Unicode rules apply.
  */
 import { type BigIntStats, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ export interface Move {
 const ABSENT = '000000';
 const SUBMODULE = '160000';
 
-/** What moving the working tree at `top` from one commit to another touches. */
+/** Returns the paths affected by moving the working tree at `top` from one commit to another. */
 export async function inspectMove(io: GitIo, top: string, from: string, to: string): Promise<Move> {
   const args = ['diff-tree', '-r', '-z', '--raw', '--no-renames', '--ignore-submodules=none', from, to];
   const listing = await gitOk(io, args, { cwd: top, asUser: true });
@@ -26,7 +26,8 @@ export async function inspectMove(io: GitIo, top: string, from: string, to: stri
     before,
     after,
   }));
-  // By identity and not by name: where case is ignored, a file that is renamed to another case is not in its own way.
+  // Track removed files by inode rather than name. On a case-insensitive disk, a rename that changes only the case is not an
+  // obstacle.
   const removed = new Set(
     changes.flatMap(({ path, after }) => {
       const file = after === ABSENT ? statOf(join(top, path)) : undefined;
@@ -60,7 +61,7 @@ function inTheWayOf(top: string, path: string, isSubmodule: boolean, removed: Re
     if (!file) return [];
     if (!file.isDirectory()) return removed.has(identityOf(file)) ? [] : [prefix];
   }
-  // A directory stays where a submodule arrives, and is deleted where a file does.
+  // The path is a directory. Git keeps it if the new entry is a submodule, but deletes it if the new entry is a file.
   const survivor = isSubmodule ? null : firstFileIn(top, path, removed);
   return survivor === null ? [] : [survivor];
 }

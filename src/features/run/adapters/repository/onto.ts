@@ -1,7 +1,7 @@
 /**
- * `skein land`: a run's commits onto the branch that the user has checked out. In two halves, because between them the caller
- * runs the checks on exactly the tree that would become theirs. The plan writes commits but moves nothing; applying it moves
- * the branch and its working tree together, forward only, and never over a file or an edit that is not committed.
+ * Implements `skein land`, which puts a run's commits on the branch that the user has checked out. It has two phases, so that the
+ * caller can run the checks on the exact resulting tree in between. `planLand` writes commits but moves no ref. `applyLand`
+ * fast-forwards the branch and its working tree, and never overwrites uncommitted work.
  */
 import { readCommit } from './commits.ts';
 import { git, type GitIo, gitOk, repositoryAt } from './git.ts';
@@ -13,16 +13,18 @@ import { type Blocked, type Rebase, Transplant } from './transplant.ts';
 
 export interface LandPlan {
   readonly ok: true;
-  /** fastForward: the run's own commits, as checked. rebase: the same changes, committed anew on today's HEAD. */
+  /**
+   * `fastForward` lands the run's own commits as they were checked. `rebase` commits the same changes again on the current HEAD.
+   */
   readonly kind: 'nothing' | 'fastForward' | 'rebase';
   readonly branch: string;
   readonly from: string;
   readonly to: string;
   readonly tree: string;
   readonly commits: readonly { readonly task: string; readonly was: string; readonly commit: string }[];
-  /** Commits on the run's branch that no task made. They are not landed. */
+  /** The number of commits on the run's branch that no task created. They are not landed. */
   readonly foreign: number;
-  /** Tracked files with uncommitted edits. The landing does not touch them. */
+  /** The number of tracked files with uncommitted edits. The landing does not touch them. */
   readonly uncommitted: number;
 }
 export interface LandRefusal {
@@ -30,11 +32,11 @@ export interface LandRefusal {
   readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing' | 'regeneration';
   readonly message: string;
   readonly todo: string;
-  /** Paths that are dirty or in conflict; lines that a hook or the signing program printed. */
+  /** The dirty or conflicting paths, or the output lines of a hook or the signing program. */
   readonly paths: readonly string[];
-  /** For a conflict: the tasks that have one, and the other tasks that were to land. */
+  /** For a conflict, the tasks that conflict and the other tasks that would have landed. */
   readonly tasks?: { readonly conflicting: readonly string[]; readonly others: readonly string[] };
-  /** For a conflict that an agent can resolve: the commit that the run has to merge. */
+  /** For a conflict that an agent can resolve, the commit that the run has to merge. */
   readonly merge?: string | undefined;
 }
 
@@ -64,7 +66,7 @@ async function placeOf(io: GitIo, top: string): Promise<Place> {
   return { branch: symbolic.code === 0 ? symbolic.out.trim() : null, head: head.out.trim(), changed };
 }
 
-/** What landing the run, or only some of its tasks, on the checked-out branch would do. */
+/** Plans landing the run, or only the given `tasks`, on the checked-out branch. */
 export async function planLand(
   io: GitIo,
   top: string,
@@ -89,7 +91,7 @@ export async function planLand(
   const missing = (tasks ?? []).filter((task) => !landings.some((one) => one.task === task));
   if (missing.length > 0)
     return no('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
-  // What this branch already holds of the run, whether by fast-forward or committed anew by an earlier `land`.
+  // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
   const here = await history.since(head);
   const isHere = madeFrom(here);
   const ids = new Set([...landings, ...here].map(({ commit }) => commit));
@@ -116,7 +118,7 @@ export async function planLand(
     }
     if (merged !== undefined && made.commit === onto)
       foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], inside));
-    if (made.commit === onto) continue; // the branch has this change by another commit
+    if (made.commit === onto) continue; // the branch already has this change from another commit
     commits.push({ task: one.task, was: one.commit, commit: made.commit });
     onto = made.commit;
   }
@@ -135,7 +137,7 @@ export async function planLand(
   return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign, uncommitted: changed.length };
 }
 
-/** The refusal for a move that would overwrite something that is not committed, or null. `edited`: tracked files with edits. */
+/** Returns a refusal if the move would overwrite uncommitted work, else null. `edited` lists the tracked files with edits. */
 async function endangeredWork(
   io: GitIo,
   top: string,
@@ -153,7 +155,10 @@ async function endangeredWork(
   return no('dirty', message, 'move those files away and run `skein land` again', obstacles);
 }
 
-/** A merge that is not a fast-forward overwrites ignored files whatever its flags are, so the advice names them. */
+/**
+ * Returns advice for merging by hand. A non-fast-forward merge always overwrites ignored files, so the advice names those at
+ * risk.
+ */
 async function manualMerge(io: GitIo, top: string, head: string, branch: string): Promise<string> {
   const { obstacles } = await inspectMove(io, top, head, `refs/heads/${branch}`);
   const first = obstacles.length === 0 ? '' : `move ${listed(obstacles)} away, which a merge would overwrite, then `;
@@ -164,7 +169,7 @@ function listed(paths: readonly string[]): string {
   return `${paths.slice(0, PATHS_MAX).join(', ')}${paths.length > PATHS_MAX ? ` and ${paths.length - PATHS_MAX} more` : ''}`;
 }
 
-/** Moves the checked-out branch with its working tree. Refuses when the branch has moved, or uncommitted work is in the way. */
+/** Moves the checked-out branch and its working tree. Refuses if the branch has moved or uncommitted work is in the way. */
 export async function applyLand(
   io: GitIo,
   top: string,

@@ -1,6 +1,6 @@
 /**
- * What a run needs to know about the repository it was started in, and the two things it puts there: `.skein/`, which ignores
- * itself, and a number with a branch. It reads as the user does (their trust in directories, their ignore rules).
+ * Inspects the repository in which a run starts, and creates what the run needs there: the self-ignoring `.skein/` directory, a
+ * run number and a branch. Inspection uses the user's git configuration, including their trusted directories and ignore rules.
  */
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,16 +16,16 @@ export interface OpenRepository {
   readonly top: string;
   readonly head: string;
   readonly headTree: string;
-  /** `refs/heads/main`, or null when HEAD is detached. */
+  /** The checked-out branch, such as `refs/heads/main`, or null if HEAD is detached. */
   readonly branch: string | null;
-  /** Work that is not in HEAD: a run goes on from HEAD and does not see it. */
+  /** Uncommitted changes. A run starts from HEAD and does not see them. */
   readonly dirty: { readonly count: number; readonly sample: readonly string[] };
   readonly shallow: boolean;
   readonly sparse: boolean;
   readonly submodules: readonly string[];
   readonly lfs: boolean;
   readonly objectFormat: 'sha1' | 'sha256';
-  /** Sentences for people: what agents will see differently from the user's tree. */
+  /** Notes for the user on how the agents' workspaces will differ from the working tree. */
   readonly notes: readonly string[];
 }
 export interface NoRepository {
@@ -35,12 +35,12 @@ export interface NoRepository {
   readonly todo: string;
 }
 
-const GIT_MIN: readonly [number, number] = [2, 38]; // merge-tree --write-tree
+const GIT_MIN: readonly [number, number] = [2, 38]; // the first version with `merge-tree --write-tree`
 const DIRTY_SAMPLE = 5;
 const FETCHED = '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
 const no = (message: string, todo: string): NoRepository => ({ ok: false, code: 4, message, todo });
 
-/** What `git version` says, where it is new enough. */
+/** Returns the output of `git version`, or an error if git is missing or too old. */
 export async function gitVersion(
   io: GitIo,
   cwd: string,
@@ -59,7 +59,7 @@ export async function gitVersion(
   return { ok: true, version };
 }
 
-/** Where it is. How it stands is for who starts something: that looks at every file. */
+/** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
   const there = await stat(cwd).catch(() => null);
   if (there?.isDirectory() !== true) return no(`${cwd} is not a directory`, 'change into a git repository and try again');
@@ -69,7 +69,10 @@ export async function locateRepository(io: GitIo, cwd: string): Promise<(Reposit
   return 'error' in repository ? noRepository(repository.error, cwd) : { ...repository, ok: true };
 }
 
-/** With `base`, that commit stands in for HEAD, and the working tree is not read. */
+/**
+ * Locates the repository and reads its status. If `base` is given, that commit is used instead of HEAD and the working tree is
+ * not read.
+ */
 export async function openRepository(
   io: GitIo,
   cwd: string,
@@ -82,7 +85,8 @@ export async function openRepository(
   const start = base === undefined ? 'HEAD' : await commitNamed(io, top, base.commit);
   if (start === null) return no(`${top} has no commit ${base!.commit}`, 'fetch it first');
   const [head, status, config, shallow] = await Promise.all([
-    git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser), // without a pattern it means skein/*
+    // A literal `skein` would be expanded to `skein/*`.
+    git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser),
     base !== undefined
       ? { out: `# branch.head ${base.branch}` }
       : git(
@@ -141,14 +145,17 @@ export async function openRepository(
   };
 }
 
-/** The id of the commit that a revision such as `origin/main` names, or null. */
+/** Resolves a revision such as `origin/main` to a commit id, or null. */
 export async function commitNamed(io: GitIo, top: string, revision: string): Promise<string | null> {
   if (revision.includes('\0')) return null;
   const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${revision}^{commit}`];
   return /^([0-9a-f]+)\n$/.exec((await git(io, args, { cwd: top, asUser: true })).out)?.[1] ?? null;
 }
 
-/** What agents will find differently from the user's tree because of a git filter. `entries`: lines of `ls-tree`. */
+/**
+ * Returns notes on how git filters make the agents' workspaces differ from the user's tree. `entries` are lines of `ls-tree`
+ * output.
+ */
 async function filterNotes(
   io: GitIo,
   repository: Repository,
@@ -170,7 +177,10 @@ async function filterNotes(
   return { lfs: names.has('lfs'), notes };
 }
 
-/** `1 .M N... 100644 100644 100644 <sha> <sha> path`, `u <10 fields> path`, `? path`. */
+/**
+ * Extracts the path from a porcelain v2 status line: `1 .M N... 100644 100644 100644 <sha> <sha> path`, `u <9 fields> path` or
+ * `? path`.
+ */
 function pathOfStatus(line: string): string {
   const fields = line.startsWith('1') ? 8 : line.startsWith('u') ? 10 : 1;
   return line.split(' ').slice(fields).join(' ');
@@ -193,8 +203,9 @@ function noRepository(error: string, cwd: string): NoRepository {
 }
 
 /**
- * The next run's number with its directory. The claim is a ref made by compare-and-swap, so that two runs that start at once,
- * even in two working trees of one repository, get different numbers. The ref also keeps the base commit.
+ * Allocates the next run number and creates its directory. The number is claimed by creating a ref with compare-and-swap, so
+ * concurrent runs get different numbers, even in different working trees of one repository. The ref also points to the base
+ * commit.
  */
 export async function allocateRun(io: GitIo, top: string, base: string): Promise<string> {
   const repository = await repositoryAt(io, top);
@@ -203,20 +214,21 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
   await mkdir(join(home, 'runs'), { recursive: true });
   const inside = { cwd: top, gitDir: repository.commonDir };
   const refs = await git(io, ['for-each-ref', '--format=%(refname)', 'refs/heads/skein/', 'refs/skein/'], inside);
-  // Deeper parts of a ref are tasks and fences, which are numbers too.
+  // Match only the run component. Later components of a ref (task id, fencing token) can be numbers too.
   const inRefs = refs.out
     .split('\n')
     .map((ref) => /^refs\/(?:heads\/skein\/|skein\/base\/|skein\/)(\d+)(?:\/|$)/.exec(ref)?.[1] ?? '');
   const taken = [...(await readdir(join(home, 'runs'))), ...inRefs].filter((text) => /^[1-9]\d{0,8}$/.test(text)).map(Number);
   for (let next = Math.max(0, ...taken) + 1; ; next++) {
     const run = String(next);
-    if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue; // another run was first
+    // Another run claimed this number first.
+    if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue;
     await mkdir(join(home, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
     return run;
   }
 }
 
-/** Makes the run's branch at its base, or leaves it where it is. Returns its tip. */
+/** Creates the run's branch at its base unless it already exists. Returns its tip. */
 export async function ensureBranch(io: GitIo, top: string, run: string, base: string): Promise<string> {
   const repository = await repositoryAt(io, top);
   if (await moveRef(io, repository, branchOf(run), base, null, `run ${run}`)) return base;

@@ -1,4 +1,4 @@
-/** Commits on their way to and from another machine, as packs of what the other side lacks. */
+/** Transfers commits to and from another machine, as git packs that contain only the objects that the receiver lacks. */
 import { randomUUID } from 'node:crypto';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ const TIPS_MAX = 1000;
 
 const inside = ({ commonDir }: Repository) => ({ cwd: commonDir, gitDir: commonDir });
 
-/** Commits that a repository has with all that they stand on: its newest refs, and where it is. */
+/** Returns the tips of the repository's newest refs and HEAD, which tell a sender what history is already present. */
 export async function tipsOf(io: GitIo, top: string): Promise<readonly string[]> {
   const repository = await repositoryAt(io, top);
   const options = { ...inside(repository), gitDir: repository.gitDir };
@@ -19,7 +19,7 @@ export async function tipsOf(io: GitIo, top: string): Promise<readonly string[]>
   return [...new Set([...refs.split('\n'), head.out.trim()])].filter((tip) => tip !== '');
 }
 
-/** The commit with all that it stands on, without what somebody has who has `tips`. */
+/** Packs `commit` and its history, excluding everything reachable from the receiver's `tips`. */
 export async function packOf(io: GitIo, top: string, commit: string, tips: readonly string[]): Promise<Buffer> {
   const options = inside(await repositoryAt(io, top));
   const asked = await gitOk(io, ['cat-file', '--batch-check=%(objectname) %(objecttype)'], {
@@ -43,7 +43,10 @@ export async function packOf(io: GitIo, top: string, commit: string, tips: reado
   return done.bytes;
 }
 
-/** Puts the objects of a pack into the repository, checked one by one. */
+/**
+ * Validates every object in a pack and adds the pack to the repository. The index is renamed last, because a reader that sees it
+ * needs the pack.
+ */
 export async function takePack(io: GitIo, top: string, pack: Uint8Array): Promise<void> {
   const repository = await repositoryAt(io, top);
   const beside = join(repository.objects, 'pack', `tmp_pack_${randomUUID()}`);
@@ -55,7 +58,7 @@ export async function takePack(io: GitIo, top: string, pack: Uint8Array): Promis
     for (const end of ['rev', 'pack', 'idx']) {
       // oxlint-disable-next-line no-await-in-loop -- whoever sees the index needs the pack
       await rename(`${beside}.${end}`, `${found}.${end}`).catch((error: NodeJS.ErrnoException) => {
-        if (end !== 'rev' || error.code !== 'ENOENT') throw error; // an older git writes none
+        if (end !== 'rev' || error.code !== 'ENOENT') throw error; // older git versions write no `.rev` file
       });
     }
   } finally {

@@ -1,6 +1,9 @@
-/** Which names may enter a repository that people check out on other systems. Pure; the rules are git's own plus Windows'. */
+/**
+ * Validates the file names and symbolic links that a change adds, so that the repository can be checked out safely on any system.
+ * The rules are git's own plus those of Windows. Does no I/O.
+ */
 
-/** Code points that HFS+ leaves out when it compares names: `.g<U+200C>it` is `.git` there. */
+/** Code points that HFS+ ignores when comparing names, so `.g<U+200C>it` equals `.git` there. */
 const IGNORED_BY_HFS = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/gu;
 const RESERVED = /^(con|prn|aux|nul|com[1-9]|lpt[1-9])(\..*)?$/i;
 
@@ -15,7 +18,10 @@ export function pathProblem(path: string): string | null {
   return null;
 }
 
-/** A link has to stay inside the tree however the links it passes through lie: `..` only at its front, and not past the top. */
+/**
+ * Returns why a symbolic link is unsafe, or null. To stay inside the tree regardless of other links, its target may have `..`
+ * only at the start, and must not climb above the root.
+ */
 export function linkProblem(path: string, target: string): string | null {
   if (target === '') return 'an empty link';
   if (target.startsWith('/') || /^[a-z]:/i.test(target) || target.includes('\\'))
@@ -30,7 +36,7 @@ export function linkProblem(path: string, target: string): string | null {
   return parts.some((part) => part.toLowerCase() === '.git') ? `a link into .git, to ${target}` : null;
 }
 
-/** Names of files and of the directories they lie in, compared as a disk does where case and Unicode form do not count. */
+/** A set of file and directory names that detects collisions on file systems that ignore case and Unicode normalisation. */
 export class Names {
   readonly #byKey = new Map<string, string>();
   readonly #known = new Set<string>();
@@ -42,7 +48,7 @@ export class Names {
     }
   }
 
-  /** The name that `path`, or a directory on its way, would be confused with. */
+  /** Returns the existing name that `path` or one of its parent directories would collide with, or null. */
   collision(path: string): string | null {
     for (let name = path; name !== '' && !this.#known.has(name); name = parentOf(name)) {
       const other = this.#byKey.get(keyOf(name));

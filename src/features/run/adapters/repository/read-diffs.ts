@@ -1,10 +1,10 @@
-/** What commits changed, as text for people. Read from git's objects alone; a commit that is gone is missing from the answer. */
+/** Reads the diffs of commits for display, from git's objects only. Commits that no longer exist are omitted from the result. */
 import { git, type GitIo, repositoryAt } from './git.ts';
 
-const OUTPUT_BYTES_MAX = 16 * 1024 * 1024; // far more than a page shows; what comes after it is missing
+const OUTPUT_BYTES_MAX = 16 * 1024 * 1024; // far more than a page shows; diffs beyond it are omitted
 const COMMIT = /^([0-9a-f]{40}|[0-9a-f]{64})\n/gm;
 
-/** Unified diffs against the first parent, by commit. One process for all of them. */
+/** Returns each commit's unified diff against its first parent, using a single git process. */
 export async function readDiffs(io: GitIo, top: string, commits: readonly string[]): Promise<ReadonlyMap<string, string>> {
   const diffs = new Map<string, string>();
   if (commits.length === 0) return diffs;
@@ -16,11 +16,11 @@ export async function readDiffs(io: GitIo, top: string, commits: readonly string
     stdin: `${commits.join('\n')}\n`,
     outputBytesMax: OUTPUT_BYTES_MAX,
   });
-  // Lines of a diff begin with a mark, so a line that is nothing but a commit is a header.
+  // Every diff line starts with a marker, so a line with only a commit id is a header.
   const heads = [...done.out.matchAll(COMMIT)];
   for (const [i, head] of heads.entries()) {
     const last = i === heads.length - 1;
-    if (last && done.outputLimit) break; // cut in the middle
+    if (last && done.outputLimit) break; // the last diff is truncated
     diffs.set(head[1]!, done.out.slice(head.index + head[0].length, heads[i + 1]?.index));
   }
   return diffs;

@@ -1,18 +1,18 @@
-/** The files of one commit, read from git's objects: what is in it, whatever the working tree looks like. */
+/** Reads the files of a commit from git's objects, independently of the working tree. */
 import { readCommit } from './commits.ts';
 import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
 import { filesOf } from './trees.ts';
 
-const TEXT_BYTES_MAX = 4 * 1024 * 1024; // manifests and scripts; nothing larger is read for its meaning
+const TEXT_BYTES_MAX = 4 * 1024 * 1024; // ample for the manifests and scripts that callers parse
 
 export interface ReadTree {
-  /** Relative to the top, `/` between names. */
+  /** Paths relative to the repository root, separated by `/`. */
   readonly treeFiles: readonly string[];
-  /** Text of a file in the commit; null when there is none or it is too large to be read for its meaning. */
+  /** Returns a file's text, or null if it does not exist or is larger than 4 MiB. */
   readFile(path: string): Promise<string | null>;
 }
 
-/** Object ids by path. For the commits of a run this usually starts no process. */
+/** Maps each path in the commit to its object id. For a run's commits, caching usually avoids starting git. */
 export async function blobsOf(io: GitIo, options: GitOptions, commit: string): Promise<Map<string, string>> {
   return filesOf(io, options, (await readCommit(io, commit, options)).tree);
 }
