@@ -1,4 +1,4 @@
-/** Which paths a sandboxed program can see: the repository, its tools and Skein itself, without secrets. */
+/** Computes which paths a sandboxed program can read: the repository, the user's tools and Skein itself, with secrets hidden. */
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
@@ -11,11 +11,14 @@ import { linkedOutside } from './environment/dependencies.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 
 export interface Surveyed extends Survey {
-  /** Where the repository's installed packages really are. */
+  /** Directories outside the repository that its installed packages link to. */
   readonly outside: readonly string[];
 }
 
-/** In their sandbox programs see `also` and what the user's own programs see, except for secrets and the Skein directories `homes`. */
+/**
+ * Wraps `exec` so that sandboxed programs can read `also` and what the user can read, except for secrets and Skein's
+ * `stateDirectories`.
+ */
 export function seeing(exec: Exec, repository: string, also: readonly string[], homes: readonly string[] = []): Exec {
   const surveyed = surveyor();
   return async (argv, { sandbox, ...options }) => {
@@ -25,7 +28,7 @@ export function seeing(exec: Exec, repository: string, also: readonly string[], 
   };
 }
 
-/** The package that this file is part of, and the packages beside it: goals bring programs of their own. */
+/** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
 export const OWN_CODE: readonly string[] = ownCode(dirname(fileURLToPath(import.meta.url)));
 
 function ownCode(from: string): readonly string[] {
@@ -37,7 +40,9 @@ function ownCode(from: string): readonly string[] {
 export const VERSION: string = (JSON.parse(readFileSync(join(OWN_CODE[0]!, 'package.json'), 'utf8')) as { version: string })
   .version;
 
-/** Looks at a repository once, because nobody installs while a run is going on. */
+/**
+ * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.
+ */
 export function surveyor(): (repository: string) => Promise<Surveyed> {
   const known = new Map<string, Promise<Surveyed>>();
   const look = async (repository: string): Promise<Surveyed> => ({
@@ -51,14 +56,15 @@ interface Surroundings {
   readonly repository: string;
   readonly found: Surveyed;
   readonly also: readonly string[];
-  /** Directories with Skein's keys and stores. */
+  /** State directories, which contain Skein's keys and stores. */
   readonly homes: readonly string[];
-  /** The user's grants, as absolute paths. */
+  /** Paths that the user made readable, in absolute form. */
   readonly read: readonly string[];
 }
 
 const real = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
 
+/** Returns the paths that the sandbox must expose and hide for one program. */
 export function viewOf(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -69,11 +75,12 @@ export function viewOf(
   const keys = real([...homes, join(repository, '.skein')]);
   const secrets = [...new Set([...keys, ...real(found.secrets), ...credentialPaths(process.env, found.gitDirectory)])];
   const isSecret = (path: string): boolean => secrets.some((secret) => within(realPath(path) ?? path, secret));
-  // A variable that was passed on purpose, such as KUBECONFIG, grants the file that it names.
+  // A deliberately passed variable, such as KUBECONFIG, grants access to the file that it names.
   const passed = Object.values(env).filter((value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value));
   const listed = [...(sandbox.readable ?? []), ...read, ...passed];
   const exactly = new Set([...roots, ...real([...listed, ...sandbox.writable])]);
-  // A grant, or an agent's own state directory, includes what lies below it; Skein's keys have to be named.
+  // Granting a directory, or an agent's own state directory, includes its contents. Skein's keys are exposed only if named
+  // explicitly.
   const below = [...real(read), ...real(sandbox.writable).filter((path) => !roots.some((root) => within(root, path)))];
   const isGranted = (path: string): boolean =>
     exactly.has(path) || (!keys.includes(path) && below.some((directory) => within(path, directory)));
@@ -92,9 +99,12 @@ export function viewOf(
   };
 }
 
-const PATHS_MAX = 16; // each is a mount; a command line that names more is a list of data, not of programs
+const PATHS_MAX = 16; // each path is a mount, and a longer list is probably data rather than programs
 
-/** Files that a person's shell line names by their whole path, with what lies beside each. */
+/**
+ * Returns the parent directories of the absolute paths in an `sh -c` command. For a path directly in / or /tmp, returns the path
+ * itself.
+ */
 function namedIn(argv: readonly string[]): string[] {
   const line = /(?:^|\/)sh$/.test(argv[0] ?? '') && argv[1] === '-c' ? (argv[2] ?? '') : '';
   const paths = line.split(/[\s'"=;&|()<>]+/).filter((word) => word.startsWith('/'));

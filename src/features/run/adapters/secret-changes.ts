@@ -1,6 +1,7 @@
 /**
- * Refuses a change that adds a secret to a file, binary or not, or to a path. Nothing that Skein keeps leads to such a change: its
- * ref is moved to an empty commit, and its patch is stored masked and without binary data.
+ * Rejects a change that adds a secret to a file's content, text or binary, or to a path. Skein keeps nothing from which the
+ * secret could be recovered: the change's ref is moved to an empty commit, and its patch is stored masked and without binary
+ * data.
  */
 import { createHash } from 'node:crypto';
 import { lstat, readFile } from 'node:fs/promises';
@@ -21,7 +22,9 @@ const VIOLATIONS_MAX = 20;
 const LFS_POINTER = 'version https://git-lfs.github.com/spec/';
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The blobs of the `io` that the returned activity is given must be masked. */
+/**
+ * Wraps the activity that collects a change. The caller must give the returned activity an `io` whose blob store masks secrets.
+ */
 export function refusingSecrets(take: Take, masker: Masker): Take {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
@@ -38,7 +41,7 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
       violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, inside, payload, taken.commit, masker))];
       isClean = violations.length === 0;
     } finally {
-      // Also when the activity was cancelled before the change was searched. Deleting a ref deletes its reflog.
+      // Delete the ref also if the activity was cancelled before the scan. This deletes its reflog too.
       if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], inside);
     }
     if (taken === null) return null;
@@ -52,14 +55,14 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
       commitOf({ tree, parent: payload.base, message, author: 'agent', time }),
     );
     await keepRef(io, repository, ref, commit);
-    // What screening found is a whole file, whose secrets the masker does not know.
+    // If screening flagged a whole file as secret, the masker does not know its contents, so the patch cannot be kept.
     const kept = secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
     // Other findings are dropped, because they quote lines of the change.
     return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(kept) };
   };
 }
 
-/** Keeps new blobs in memory. */
+/** Returns a blob store that buffers new blobs in `held` instead of persisting them. */
 function heldBack(held: Map<string, Buffer>, blobs: Blobs): Blobs {
   return {
     get: async (ref) => held.get(ref.sha256) ?? blobs.get(ref),
@@ -80,12 +83,15 @@ function withoutBinaryData(patch: Buffer): Buffer {
 
 interface Changed {
   readonly path: string;
-  /** Blob ids; null where the file does not exist. */
+  /** Blob ids, or null where the file does not exist. */
   readonly before: string | null;
   readonly after: string | null;
 }
 
-/** A secret is added when the changed files hold it more often than before. One that the base has may stay, or move. */
+/**
+ * A secret counts as added if the changed files contain it more often than before. A secret that is already in the base may stay
+ * or move.
+ */
 async function addedSecrets(
   io: GitIo,
   inside: GitOptions,
@@ -95,7 +101,7 @@ async function addedSecrets(
 ): Promise<work.Violation[]> {
   const changed = await changedFiles(io, inside, base, commit);
   const filtered = new Set<string>();
-  /** Never of a file in Git LFS, whose filter may download. */
+  /** Returns a filtered file's plaintext in the base. Skips Git LFS files, because their filter may download. */
   const smudged = async (path: string, stored: Buffer): Promise<Buffer> => {
     if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
     return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
@@ -111,7 +117,7 @@ async function addedSecrets(
       const stored = id === null ? null : contents.get(id)!;
       if (stored === null) found.push([]);
       else {
-        // A git filter stores something else than the file holds: a pointer, or ciphertext.
+        // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
         const plain = await (side === 'after' ? realContent(join(workspace, path)) : smudged(path, stored));
         const [inStored, inPlain] = [masker.find(stored), masker.find(plain)];
         if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
@@ -160,7 +166,7 @@ async function readBlobs(io: GitIo, inside: GitOptions, ids: readonly string[]):
   return contents;
 }
 
-/** Of a file in the workspace, as the agent wrote it. */
+/** Reads a file in the workspace as the agent wrote it, before any git filter. */
 async function realContent(path: string): Promise<Buffer> {
   const file = await lstat(path).catch(() => null);
   return file?.isFile() === true && file.size <= FILE_BYTES_MAX ? readFile(path) : Buffer.alloc(0);

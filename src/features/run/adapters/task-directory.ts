@@ -1,4 +1,4 @@
-/** The working directory of a task: where its agent starts, and how the prompt names it. */
+/** Determines a task's working directory: where its agent starts, and how the prompt describes that. */
 import { lstatSync, mkdirSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -7,15 +7,18 @@ import { ActivityError } from '../../../runtime/embedded/activity.ts';
 type Placed = { readonly directory?: string; readonly startedIn?: string };
 
 /**
- * The directory in which the agent's process starts, relative to the workspace. Model and ACP agents start at the top, because
- * their file access is confined to where they start; a reviewer reads a diff of the whole repository.
+ * Returns the directory where the agent's process starts, relative to the workspace. Model and ACP agents start at the root,
+ * because their file access is confined to the start directory. So does a reviewer, which reads a diff of the whole repository.
  */
 export function startDirectory({ agent, role, task }: work.AgentPayload): string {
   const { directory = '' }: Placed & work.TaskSpec = task;
   return agent.kind === 'model' || agent.kind === 'acp' || role === 'reviewer' ? '' : directory;
 }
 
-/** The absolute start directory, created if it is missing. A link that an earlier task landed must not lead out of the workspace. */
+/**
+ * Returns the absolute start directory, creating it if needed. Throws on a symbolic link, since one that an earlier task landed
+ * could lead out of the workspace.
+ */
 export function enterDirectory(payload: work.AgentPayload): string {
   const directory = startDirectory(payload);
   let path = payload.workspace;
@@ -31,14 +34,14 @@ export function enterDirectory(payload: work.AgentPayload): string {
   return path;
 }
 
-/** The task's claims, relative to the directory in which its agent starts. */
+/** Returns the task's claims (globs of the paths that it may change), relative to the start directory. */
 export function claimsFromStart(payload: work.AgentPayload): string[] {
   const directory = startDirectory(payload);
   const { claims } = payload.task;
   return directory === '' ? claims : claims.map((claim) => posix.relative(`/${directory}`, `/${claim}`) || '.');
 }
 
-/** The paragraphs of the prompt that say where the task is. None for a task at the top of the repository. */
+/** Returns the prompt paragraphs that describe the task's directory. Returns none for a task at the repository root. */
 export function directoryText({ directory, startedIn }: Placed & work.TaskSpec): string[] {
   const lists = 'File patterns and commands that are listed after this paragraph are relative to the top of the repository.';
   if (directory !== undefined)

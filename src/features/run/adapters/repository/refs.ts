@@ -1,4 +1,7 @@
-/** Reading and moving the runtime's own refs in the user's repository. It never moves a ref that is not the runtime's. */
+/**
+ * Reads refs in the user's repository, and updates Skein's own (`refs/heads/skein/` and `refs/skein/`). It never modifies any
+ * other ref.
+ */
 import {
   closeSync,
   existsSync,
@@ -19,8 +22,8 @@ import { assert } from '../../../../core/kernel/index.ts';
 import { DURABLE, failure, git, type GitIo, type GitOptions, type Repository } from './git.ts';
 
 /**
- * An update holds its lock for milliseconds, and for seconds where the disk is slow to say that it has written; one this old was left
- * by a git that was killed. Who loses its lock all the same is told that it could not set the ref, and tries again.
+ * A ref lock older than this was left by a killed git process, since an update holds its lock for milliseconds, or seconds on a
+ * slow disk. If a live process loses its lock anyway, its update fails and is retried.
  */
 const LOCK_AGE_MS_MAX = 10_000;
 const LOCK_WAIT_MS = 100;
@@ -38,7 +41,7 @@ function textOf(path: string): string {
 const inside = (repository: Repository): GitOptions => ({ cwd: repository.commonDir, gitDir: repository.commonDir });
 
 export async function readRef(io: GitIo, repository: Repository, ref: string): Promise<string | null> {
-  // A loose ref takes precedence over a packed one, and the runtime's own refs are loose until the user packs them.
+  // A loose ref takes precedence over a packed one, and Skein's refs stay loose until the user packs them.
   const loose = OWN.test(ref) ? textOf(join(repository.commonDir, ref)) : '';
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
   const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], inside(repository));
@@ -46,8 +49,9 @@ export async function readRef(io: GitIo, repository: Repository, ref: string): P
 }
 
 /**
- * Points a ref that only keeps a commit from garbage collection. It is written as git writes a loose ref (lock, flush, rename), which
- * saves two processes a task; whatever is unusual about the repository or the lock is left to git.
+ * Sets a ref whose only purpose is to protect a commit from garbage collection. It writes the loose ref directly, as git would
+ * (lock, flush, rename), which saves two processes per task. It falls back to git if the repository has no plain refs or the
+ * write fails.
  */
 export async function keepRef(io: GitIo, repository: Repository, ref: string, to: string): Promise<void> {
   assert(ref.startsWith('refs/skein/'), `${ref} does not just keep a commit`);
@@ -72,7 +76,10 @@ async function writeLoose(path: string, to: string): Promise<boolean> {
   }
 }
 
-/** Compare-and-swap; `expected` null = must not exist, undefined = whatever it is. Durable when it returns true. */
+/**
+ * Updates a ref by compare-and-swap. If `expected` is null the ref must not exist, and if it is undefined any value is accepted.
+ * Returns true once the update is durable, or false on a mismatch.
+ */
 export async function moveRef(
   io: GitIo,
   repository: Repository,
@@ -102,7 +109,7 @@ export async function deleteRefs(io: GitIo, repository: Repository, refs: readon
   if (done.code !== 0) throw failure(args, options, done);
 }
 
-/** Repeats an update while one of its refs is locked, and removes a lock that a killed process has left. */
+/** Retries an update while one of its refs is locked, and removes stale locks left by killed processes. */
 async function despiteLocks(
   io: GitIo,
   repository: Repository,
@@ -125,11 +132,11 @@ async function despiteLocks(
   return done;
 }
 
-/** Working trees that have this branch checked out. */
+/** Returns the working trees that have this branch checked out. */
 export async function checkedOutIn(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
   const linked = join(repository.commonDir, 'worktrees');
   const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
-  // Git is asked only when a HEAD file names the branch or does not tell, as with reftable.
+  // Start git only if a HEAD file names the branch or is inconclusive, as with reftable.
   const isOther = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
   if (folders.every((folder) => isOther(textOf(join(folder, 'HEAD'))))) return [];
   const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], inside(repository));

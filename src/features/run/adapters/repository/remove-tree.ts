@@ -1,6 +1,6 @@
 /**
- * Removes a checkout. `fs.promises.rm` costs more than twice the CPU time of `rm -rf`, so this makes the system calls synchronously
- * and yields to the event loop in between.
+ * Removes directory trees such as checkouts. `fs.promises.rm` takes more than twice the CPU time of `rm -rf`, so this uses
+ * synchronous system calls and yields to the event loop periodically.
  */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -9,22 +9,22 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 
-const ENTRIES_PER_TURN = 128; // a few milliseconds
-/** Up to about this many, removing entries costs less waiting than anyone notices. */
+const ENTRIES_PER_TURN = 128; // a few milliseconds of work
+/** Removing up to about this many entries causes no noticeable delay. */
 const ENTRIES_IN_FOREGROUND = 2048;
-/** Trash of this age has lost its `rm`, as in a reboot. */
+/** A trash entry older than this is assumed to have lost its `rm` process, for example in a reboot. */
 const ABANDONED_MS = 3_600_000;
 const SEPARATOR = Buffer.from('/');
 const REMOVE = 'rm -rf -- "$@" || { chmod -R u+rwx -- "$@"; rm -rf -- "$@"; }';
 
-/** Follows no link, accepts a missing path, and removes folders whose permissions a program took away. */
+/** Does not follow links, accepts a missing path, and also removes folders whose permissions a program has revoked. */
 export async function removeTree(path: string): Promise<void> {
   await removeSome(path, Infinity);
 }
 
 /**
- * As `removeTree`, but a large folder is moved into `trash` and deleted by a process that may outlive this one.
- * Either way `path` is gone when this resolves.
+ * Like `removeTree`, but moves a large folder into `trash`, where a detached process deletes it. Either way, `path` is gone when
+ * the promise resolves.
  */
 export async function removeInBackground(path: string, trash: string): Promise<void> {
   if (await removeSome(path, ENTRIES_IN_FOREGROUND)) return;
@@ -35,7 +35,7 @@ export async function removeInBackground(path: string, trash: string): Promise<v
     abandoned = readdirSync(trash).filter((other) => Number.parseInt(other, 10) < Date.now() - ABANDONED_MS);
     renameSync(path, join(trash, name));
   } catch {
-    return removeTree(path); // the disk is full, or the trash is on another one
+    return removeTree(path); // the disk is full, or the trash is on another disk
   }
   const env = { PATH: process.env.PATH ?? '/usr/bin:/bin' };
   spawn('/bin/sh', ['-c', REMOVE, 'sh', name, ...abandoned], { cwd: trash, env, stdio: 'ignore', detached: true })
@@ -43,7 +43,7 @@ export async function removeInBackground(path: string, trash: string): Promise<v
     .unref();
 }
 
-/** False when it stopped after `entriesMax` entries. */
+/** Removes at most `entriesMax` entries. Returns false if it stopped before finishing. */
 async function removeSome(path: string, entriesMax: number): Promise<boolean> {
   let count = 0;
   const empty = async (folder: Buffer): Promise<boolean> => {
@@ -63,7 +63,7 @@ async function removeSome(path: string, entriesMax: number): Promise<boolean> {
     if (found?.isDirectory() === true) return await empty(Buffer.from(path));
     if (found !== undefined) unlinkSync(path);
   } catch {
-    // Something still writes there, or somebody else removes it too.
+    // Another process is still writing there or is removing it too, so fall back to `rm` with retries.
     await rm(path, { recursive: true, force: true, maxRetries: 3 });
   }
   return true;

@@ -1,4 +1,7 @@
-/** Takes away what a run put into the user's repository: its branch, its refs and the claim of its number. Objects go with git's own gc. */
+/**
+ * Deletes a run's branch and refs from the user's repository, including the ref that claims its number. Git's own gc later
+ * removes the objects.
+ */
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { git, type GitIo, repositoryAt } from './git.ts';
 import { baseRef, branchOf } from './names.ts';

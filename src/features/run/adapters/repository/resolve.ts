@@ -7,9 +7,9 @@ import { editTree, type TreeEntry } from './trees.ts';
 
 export interface Conflicted {
   readonly base: string;
-  /** Our side. */
+  /** The commit on the "ours" side. */
   readonly onto: string;
-  /** Their side. */
+  /** The commit on the "theirs" side. */
   readonly change: string;
   readonly tree: string;
   readonly conflicts: readonly string[];
@@ -20,7 +20,7 @@ type Options = GitOptions & { readonly objects: string };
 /** A larger file is taken whole from one side. */
 const TEXT_BYTES_MAX = 32 * 1024 * 1024;
 
-/** Null when a file conflicts with a directory. */
+/** Returns the resolved tree, or null if a file conflicts with a directory. */
 export async function resolveConflicts(
   io: GitIo,
   options: Options,
@@ -32,7 +32,7 @@ export async function resolveConflicts(
     const [ours = null, base = null, theirs = null] = await Promise.all(
       [merge.onto, merge.base, merge.change].map((commit) => entryOf(io, options, commit, path)),
     );
-    if (ours === null && theirs === null && base === null) return null; // a name that git made up
+    if (ours === null && theirs === null && base === null) return null; // a path that git invented for a file/directory conflict
     const kept = side === 'ours' ? ours : theirs;
     const sha = ours === null || theirs === null ? null : await mergeText(io, options, [ours, base, theirs], side);
     edits.set(path, kept === null || sha === null ? kept : { mode: kept.mode, sha });
@@ -40,7 +40,7 @@ export async function resolveConflicts(
   return editTree(io, options, merge.tree, edits);
 }
 
-/** Null unless the commit has an object of one of these `types` at the path. */
+/** Returns the commit's tree entry at `path`, or null if there is none of the given `types`. */
 export async function entryOf(
   io: GitIo,
   options: GitOptions,
@@ -53,7 +53,7 @@ export async function entryOf(
   return mode === undefined || sha === undefined || !types.test(type) ? null : { mode, sha };
 }
 
-/** The id of the merged blob; null for files that are not text. */
+/** Merges the versions of a text file and returns the blob id. Returns null for binary or oversized files. */
 async function mergeText(
   io: GitIo,
   options: Options,

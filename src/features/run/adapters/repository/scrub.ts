@@ -1,23 +1,23 @@
 /**
- * Takes out of a used checkout everything that is not exactly as git wrote it. It trusts a file's change time and inode, to the
- * nanosecond, because a program can restore every other attribute and git itself compares whole seconds.
+ * Prepares a used checkout for reuse by deleting everything that is not exactly as git wrote it. It compares each file's inode
+ * and nanosecond ctime, because a program can restore every other attribute and git itself compares only whole seconds.
  */
 import { lstatSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { type Entry, stampOf } from './index-file.ts';
 import { removeInBackground } from './remove-tree.ts';
 
-const ENTRIES_PER_TURN = 1024; // a few milliseconds
+const ENTRIES_PER_TURN = 1024; // a few milliseconds of work before yielding to the event loop
 
 /**
- * Leaves only untouched files of `entries`, in folders with `folderMode`; `.git` and submodules go too. Follows no link.
- * Rejects when something cannot be read or removed, as with a name that is not UTF-8.
+ * Keeps only the unmodified files of `entries`, in folders that still have `folderMode`. `.git` and submodules are removed too.
+ * Does not follow links. Rejects if something cannot be read or removed, such as a name that is not UTF-8.
  */
 export async function scrub(tree: string, entries: readonly Entry[], folderMode: number, trash: string): Promise<void> {
   const stamps = new Map(entries.map(({ path, stamp }) => [path, stamp]));
   const folders = foldersOf(entries);
   let count = 0;
-  /** True when something is left in it. */
+  /** Returns true if the folder still contains something. */
   const visit = async (folder: string): Promise<boolean> => {
     let isUsed = false;
     for (const entry of readdirSync(`${tree}/${folder}`, { withFileTypes: true })) {
@@ -38,7 +38,7 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
   await visit('');
 }
 
-/** Every folder that holds one of the entries, at any depth, with a final `/`. */
+/** Returns all ancestor folders of the entries, each with a trailing `/`. */
 export function foldersOf(entries: readonly Entry[]): ReadonlySet<string> {
   const folders = new Set<string>();
   for (const { path } of entries)

@@ -1,11 +1,14 @@
-/** Sorts what differs between a workspace and its base into what is taken and what is left out, with the reason. */
+/**
+ * Classifies the differences between an agent's workspace and its base commit into changes to commit and violations, such as
+ * unsafe paths and oversized files, that are left out.
+ */
 import { accessSync, type BigIntStats, constants, lstatSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { type Entry, GITLINK, stampOf } from './index-file.ts';
 import { linkProblem, Names, pathProblem } from './paths.ts';
 
-/** Above what accepted commits bring; what is over is left out of the commit and named. */
+/** The size limits are well above what real commits need. Anything over them is left out of the commit and reported. */
 const FILES_MAX = 20_000;
 const FILE_BYTES_MAX = 100 * 1024 * 1024; // the largest file that GitHub accepts
 const TOTAL_BYTES_MAX = 1024 * 1024 * 1024;
@@ -15,24 +18,24 @@ export interface Workspace {
   /** Output of `ls-files -t -m -d -o`: `C path`, `R path` or `? path`. */
   readonly listing: readonly string[];
   readonly base: readonly Entry[];
-  /** What the agent staged, or an earlier attempt added. */
+  /** Index entries that the agent staged or an earlier attempt added. */
   readonly staged: readonly Entry[];
-  /** What was there before the agent started and is not in git; folders end in `/`. */
+  /** Untracked paths that existed before the agent started. Folders end in `/`. */
   readonly prepared: readonly string[];
-  /** True when files may differ from their objects without having been touched. */
+  /** True if filters or line ending settings can make an unmodified file differ from its blob. */
   readonly converts: boolean;
 }
 
 export interface Sifted {
   readonly removed: readonly string[];
-  /** Files, links, and submodules that are checked out at another commit. */
+  /** Added or modified files and links, and submodules that are checked out at a different commit. */
   readonly written: readonly string[];
-  /** Submodules whose commit was only staged. */
+  /** Submodules whose new commit was staged but not checked out. */
   readonly gitlinks: readonly Pick<Entry, 'sha' | 'path'>[];
   readonly violations: readonly work.Violation[];
 }
 
-/** `isInLfs`: whether Git LFS keeps the file's content out of git, so that its size does not count. */
+/** `isInLfs` tells whether Git LFS stores a file's content outside git, in which case its size does not count. */
 export async function sift(workspace: Workspace, isInLfs: (path: string) => Promise<boolean>): Promise<Sifted> {
   const { tree, base } = workspace;
   const entries = new Map(base.map((entry) => [entry.path, entry]));
@@ -40,7 +43,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
   const violations: work.Violation[] = [];
   const refuse = (rule: work.Violation['rule'], detail: string): void => void violations.push({ rule, detail });
   const names = new Names();
-  // Only new names can collide; without any, a large tree is not walked.
+  // Only new names can collide, so skip indexing a large tree if there are none.
   if ([...changed].some((path) => !entries.has(path))) for (const { path } of base) if (!removed.has(path)) names.add(path);
   const written: string[] = [];
   let total = 0;
@@ -58,7 +61,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
     }
     if (file.isDirectory()) {
       if (before?.mode === GITLINK) written.push(path);
-      else removed.add(path); // a file that became a directory: what is in it is listed on its own
+      else removed.add(path); // a file became a directory, whose contents are listed separately
       continue;
     }
     if (workspace.converts && before?.stamp === stampOf(file)) continue;
@@ -111,7 +114,7 @@ function differences(
     if (line.startsWith('R')) removed.add(path);
     else if (line.startsWith('C') || !isPrepared(path)) changed.add(path);
   }
-  // The empty folder of a submodule goes with any clean-up. The submodule is removed only together with its declaration.
+  // Any cleanup may delete a submodule's empty folder, so treat a submodule as removed only if `.gitmodules` changed too.
   const declares = removed.has('.gitmodules') || changed.has('.gitmodules');
   for (const path of removed) {
     if (entries.get(path)?.mode !== GITLINK || declares) continue;
@@ -123,13 +126,14 @@ function differences(
     const before = entries.get(path);
     if (before?.sha === sha || removed.has(path) || !isInside(tree, path) || isPrepared(path)) continue;
     if (mode !== GITLINK) {
-      if (before === undefined && statOf(join(tree, path))?.isDirectory() === false) changed.add(path); // `git add -f`
+      // An ignored file staged with `git add -f`.
+      if (before === undefined && statOf(join(tree, path))?.isDirectory() === false) changed.add(path);
     } else if (before?.mode === GITLINK || (declares && pathProblem(path) === null)) gitlinks.push({ sha, path });
   }
   return { removed, changed, gitlinks };
 }
 
-/** Whether a path from an index that the agent wrote is plain and leads through no link. */
+/** Whether a path from the agent's untrusted index is normalised and passes through no symbolic link. */
 function isInside(tree: string, path: string): boolean {
   if (path.split('/').some((part) => ['', '.', '..'].includes(part))) return false;
   try {

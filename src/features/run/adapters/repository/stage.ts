@@ -1,6 +1,7 @@
 /**
- * Makes a tree of a workspace's changes, through the user's clean filters. A path keeps the filter that the base gives
- * it, whatever the agent did to `.gitattributes`, so content that should be encrypted never becomes an object in clear text.
+ * Builds a git tree from a workspace's changes, applying the user's clean filters. A path keeps the filter that the base commit
+ * assigns to it, regardless of the agent's edits to `.gitattributes`, so content that should be encrypted is never stored as
+ * plaintext.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,17 +20,17 @@ export interface Staging {
   readonly conversions: Conversions;
   readonly base: Base;
   readonly baseTree: string;
-  /** Its index holds the base, and its working tree is the workspace. */
+  /** Git options whose index contains the base and whose working tree is the workspace. */
   readonly onDisk: GitOptions;
-  /** The same through a git directory of this attempt alone, which has the user's attributes. */
+  /** Returns the same options with a git directory private to this attempt, which has the user's attributes. */
   readonly converting: () => GitOptions;
 }
 
-/** Beyond these one git process is quicker than writing the objects here, and does not hold up the event loop. */
+/** Above these limits, one git process is faster than writing the objects in this process, and does not block the event loop. */
 const DIRECT_FILES_MAX = 16;
 const DIRECT_BYTES_MAX = 256 * 1024;
 
-/** The tree with the changes, and what could not be taken. */
+/** Returns the new tree, and a violation for each change that could not be staged. */
 export async function stage(
   io: GitIo,
   staging: Staging,
@@ -41,7 +42,7 @@ export async function stage(
   return { tree: await gitOk(io, ['write-tree'], staging.onDisk), violations };
 }
 
-/** A few small files that nothing converts need no git process. Null for any other change. */
+/** Fast path that writes a few small files without starting git, if no conversion applies. Returns null for any other change. */
 async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: Sifted): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
   const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;

@@ -1,8 +1,8 @@
 /**
- * Takes the change out of a workspace, whatever the agent did there: edited, staged, committed, reset, stashed, deleted `.git`.
- * It reads the files through an index and a configuration of the runtime's own: nothing the agent configured (filters, hooks,
- * fsmonitor, textconv, excludes) runs or counts. It never says whether a change is good: it names what cannot be taken as it is
- * (size, paths that other systems cannot hold, links that lead out, filters that cannot be applied).
+ * Collects ("takes") an agent's change from its workspace as a commit, whether the agent edited, staged, committed, reset,
+ * stashed or deleted `.git`. Files are read with Skein's own index and configuration, so nothing that the agent configured
+ * (filters, hooks, fsmonitor, textconv, excludes) has any effect. It does not judge the change. It only reports what cannot be
+ * collected: oversized files, non-portable paths, links that leave the repository and filters that cannot be applied.
  */
 import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -32,15 +32,18 @@ import { sift, statOf } from './sift.ts';
 import { stage } from './stage.ts';
 import { baseIndexOf, earlierIndexOf, ownerOf } from './workspace.ts';
 
-/** A larger patch is kept without its binary data; the commit has all of it. */
+/** A larger patch is stored without its binary data. The commit still has everything. */
 const BINARY_PATCH_BYTES_MAX = 4 * 1024 * 1024;
 /** Beyond this only a summary is kept, and screening holds the change for review. */
 const PATCH_BYTES_MAX = 32 * 1024 * 1024;
-const READ_BYTES_MAX = 256 * 1024 * 1024; // the index of two million files
-/** Violations are for people and for the agent's next try: the first few say it. */
+const READ_BYTES_MAX = 256 * 1024 * 1024; // enough for an index of two million files
+/** The first violations are enough for the user and for the agent's next attempt. */
 const VIOLATIONS_MAX = 50;
 
-/** `diff-tree -z --raw --numstat -M` as file changes. A rename is two entries, so that claims see both of its ends. */
+/**
+ * Parses the output of `diff-tree -z --raw --numstat -M`. A rename yields two entries, so that both paths are checked against the
+ * task's claims.
+ */
 export function fileChanges(output: string): readonly work.FileChange[] {
   const parts = output.split('\0');
   const status = new Map<string, work.FileChange['status']>();
@@ -72,7 +75,7 @@ export function fileChanges(output: string): readonly work.FileChange[] {
 
 export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
-    // An agent has `tree` in it; the directory itself is the runtime's.
+    // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
     const attempt = dirname(payload.workspace);
     if (!existsSync(attempt) || ownerOf(attempt) > payload.fence) return null;
     const repository = await repositoryAt(io, payload.repository);
@@ -107,22 +110,22 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
 export interface Collection {
   readonly run: string;
   readonly repository: string;
-  /** A checkout of `base`. Its parent directory is the runtime's own. */
+  /** A checkout of `base`. Its parent directory is private to Skein. */
   readonly workspace: string;
   readonly base: string;
   readonly baseTree: string;
-  /** False for a changed path that keeps its version of the base. */
+  /** Returns false for a changed path that should keep its base version. */
   readonly takes: (path: string) => boolean;
 }
 
 export interface Collected {
   readonly tree: string;
   readonly violations: readonly work.Violation[];
-  /** Changed paths that were not to be taken. */
+  /** Changed paths that `takes` excluded. */
   readonly left: readonly string[];
 }
 
-/** The files of a checkout as a tree in the user's object store. */
+/** Writes the files of a checkout as a tree in the user's object store. */
 export async function collect(io: GitIo, places: Places, of: Collection): Promise<Collected> {
   if (statOf(of.workspace)?.isDirectory() !== true) {
     const detail = `${of.workspace} is no longer a directory, so its changes could not be collected`;
@@ -138,7 +141,10 @@ export async function collect(io: GitIo, places: Places, of: Collection): Promis
   return stageWorkspace(io, await repositoryAt(io, of.repository), reading, of);
 }
 
-/** An agent may run the generator to test its work. What that writes outside the task's claims is regenerated before it lands. */
+/**
+ * Excludes derived files that are outside the task's claims. An agent may run the generator to test its work, but such files are
+ * regenerated before the change lands.
+ */
 function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
   if (derived.length === 0 || spec.claims.length === 0) return () => true;
   const [isDerived, isClaimed] = [matchesAny(derived), matchesAny(spec.claims)];
@@ -151,14 +157,15 @@ export function matchesAny(patterns: readonly string[]): (path: string) => boole
   return (path) => globs.some((glob) => glob.matches(path));
 }
 
-/** Fills `options.index` with the base. */
+/** Fills `options.index` with the base commit, from the saved index `kept` if it exists. */
 async function startIndex(io: GitIo, options: GitOptions, kept: string, base: string): Promise<void> {
   const index = options.index!;
-  // The lock too: a git that was killed leaves it, and nobody else uses this index.
+  // Remove the lock too. A killed git may have left it, and no other process uses this index.
   for (const path of [index, `${index}.lock`]) rmSync(path, { force: true });
   if (!existsSync(kept)) return void (await gitOk(io, ['read-tree', base], options));
   writeFileSync(index, readFileSync(kept));
-  // Git compares the content of files that are as young as the index, because their times prove nothing.
+  // Preserve the index's mtime. Git compares the content of files that are as new as the index, because their timestamps are
+  // inconclusive.
   const written = Math.floor(statSync(kept).mtimeMs / 1000);
   utimesSync(index, written, written);
 }
@@ -181,7 +188,8 @@ async function stageWorkspace(
   };
   let listing = await list(['-m', '-d'], base.rules);
   if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
-    // The change's own rules decide which new files belong to it, unless they ignore everything and the work would be lost.
+    // The changed `.gitignore` rules decide which new files are included, unless they ignore everything and would discard the
+    // work.
     const kept = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
     listing = [...kept, ...(await list(['--exclude-per-directory=.gitignore'], []))];
   }
@@ -227,13 +235,16 @@ function isPlainFile(path: string): boolean {
   return file?.isFile() === true && file.size <= READ_BYTES_MAX && (file.mode & 0o400n) !== 0n;
 }
 
-/** None when the file is missing, is the index of the base, or is not an index: the agent's own may be anything. */
+/**
+ * Returns the entries of an index file, or none if it is missing, equals the base index or is invalid. The agent's index is
+ * untrusted.
+ */
 function stagedIn(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
   const bytes = isPlainFile(index) ? readFileSync(index) : baseIndex;
   return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
 }
 
-/** The changed files and the patch; null for a patch that is too large even without its binary data. */
+/** Returns the changed files and the patch. The patch is null if it is too large even without binary data. */
 export async function diffOf(
   io: GitIo,
   options: GitOptions,

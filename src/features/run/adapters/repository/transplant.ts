@@ -1,6 +1,6 @@
 /**
- * Puts some of a run's commits on another branch. It never decides a conflict itself: a file in conflict gets the version that the run
- * reached by merging the other side, without the changes of the tasks that stay behind.
+ * Copies selected commits of a run onto another branch. It never resolves a conflict on its own. A conflicting file gets the
+ * version that the run produced when it merged the other side, minus the changes of the tasks that are left out.
  */
 import { commitOf, readCommit, writeCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
@@ -19,13 +19,13 @@ export interface Blocked {
   readonly conflicts: readonly string[];
   /** The run has to merge this commit first. */
   readonly merge?: string;
-  /** The change cannot be separated from that of this task. */
+  /** A left-out task whose change cannot be separated from this one. */
   readonly entangled?: string;
   /** Why derived files could not be regenerated. */
   readonly failure?: string;
 }
 
-/** Puts the change from `base` to `change` on `onto`. */
+/** Applies the difference between `base` and `change` to `onto`. */
 export type Rebase = (commits: {
   readonly base: string;
   readonly onto: string;
@@ -33,11 +33,11 @@ export type Rebase = (commits: {
 }) => Promise<{ readonly ok: true; readonly tree: string } | Blocked>;
 
 export interface TransplantPlan {
-  /** The run's branch. */
+  /** The tip of the run's branch. */
   readonly tip: string;
-  /** The commit of the target branch that the result builds on; null if it shares no history with the run. */
+  /** The commit of the target branch that the result builds on, or null if it shares no history with the run. */
   readonly upstream: string | null;
-  /** The commits of the tasks that the result must not get, oldest first. */
+  /** The commits of the tasks to exclude from the result, oldest first. */
   readonly leftOut: readonly LandedCommit[];
   /** Other branches that the result builds on, to which people may have pushed. */
   readonly heads?: readonly string[];
@@ -50,14 +50,17 @@ export class Transplant {
   readonly #io: GitIo;
   readonly #options: ObjectOptions;
   readonly #plan: TransplantPlan;
-  /** These files have their final version, which later commits must not change again. */
+  /** Files that already have their final version, which later commits must not change. */
   readonly #settled = new Set<string>();
 
   constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
     [this.#io, this.#options, this.#plan] = [io, options, plan];
   }
 
-  /** A copy of `commit` on `onto`, or `onto` if nothing is left of it. Of a merge, that is what its agent edited outside the conflicts. */
+  /**
+   * Cherry-picks `commit` onto `onto`, or returns `onto` if the result is empty. For a merge commit, only the agent's edits
+   * outside the conflicts are picked.
+   */
   async pick(commit: string, onto: string): Promise<Made> {
     const [io, options] = [this.#io, this.#options];
     const was = await readCommit(io, commit, options);
@@ -76,13 +79,16 @@ export class Transplant {
     if (rebased?.ok === false && rebased.failure !== undefined) return rebased;
     const resolved = await this.#resolve(rebased?.ok === true ? rebased : await mergeTrees(io, options, sides));
     if (!resolved.ok) return resolved;
-    // After a resolution even an empty commit is kept, because its trailers say that the task is on the branch.
+    // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
     if (this.#settled.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
       return { ok: true, commit: onto };
     return { ok: true, commit: await writeCommit(options.objects, { ...was, tree: resolved.tree, parents: [onto] }) };
   }
 
-  /** A commit that has both as ancestors. `squashed`: commits of `head` whose changes `other` has under other ids. */
+  /**
+   * Returns a commit that has both `head` and `other` as ancestors. `squashed` lists commits of `head` whose changes `other`
+   * contains under different ids.
+   */
   async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<Made> {
     const [io, options] = [this.#io, this.#options];
     if (await contains(io, options, head, other)) return { ok: true, commit: head };
@@ -132,20 +138,24 @@ export class Transplant {
       if (parents.length > 1) continue;
       const applied = await mergeTrees(io, options, { base: parents[0]!, onto: upstream, change: commit });
       const files = await filesOf(io, options, applied.tree);
-      // It changes other files, or the target branch has its change already.
+      // Skip a left-out task that does not affect these files, or whose change the target branch already has.
       if (!isInTheWay(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
       const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
       if (isInTheWay(reverted)) return { ...blocked, entangled: task };
       source = await this.#standIn(reverted.tree);
     }
-    // Without a merge nobody has resolved anything: the target branch may have reverted an earlier task on purpose.
+    // If the run has no merge commit, the conflict was never resolved. The target branch may have deliberately reverted an
+    // earlier task.
     if ((await gitOk(io, ['rev-list', '--merges', '--first-parent', '-1', tip, `^${upstream}`], options)) === '') return blocked;
     const tree = await this.#withFiles(merged.tree, paths, source);
     for (const path of tree === null ? [] : paths) this.#settled.add(path);
     return tree === null ? blocked : { ok: true, tree };
   }
 
-  /** `tree` with these paths as `commit` has them. Null if a file and a directory change places. */
+  /**
+   * Returns `tree` with `paths` replaced by their versions in `commit`, or null if a file would replace a directory or the
+   * reverse.
+   */
   async #withFiles(tree: string, paths: Iterable<string>, commit: string): Promise<string | null> {
     const edits = new Map<string, Awaited<ReturnType<typeof entryOf>>>();
     for (const path of paths) edits.set(path, await entryOf(this.#io, this.#options, commit, path, /blob|commit/));

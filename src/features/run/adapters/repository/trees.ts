@@ -1,27 +1,31 @@
 /**
- * Editing and merging trees in memory, for the simple cases that make up most tasks. Each function gives exactly the tree that git
- * would, or null where git has to decide. Consecutive tasks share almost all of their trees, so recent ones are kept.
+ * Edits and merges git trees in memory, for the simple cases that cover most tasks. Each function returns exactly the tree that
+ * git would produce, or null if the case has to be left to git. Consecutive tasks share almost all of their trees, so recent ones
+ * are cached.
  */
 import { failure, git, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
 
 export interface TreeEntry {
-  /** Octal, as a tree holds it: `100644`, `40000`. */
+  /** In octal, as stored in a tree: `100644`, `40000`. */
   readonly mode: string;
   readonly sha: string;
 }
 
-/** By name. A name is its bytes read as Latin-1, which keeps names that are not UTF-8 and sorts as git does. */
+/** A tree's entries by name. Names are raw bytes decoded as Latin-1, which preserves non-UTF-8 names and sorts as git does. */
 type Tree = ReadonlyMap<string, TreeEntry>;
 type Options = GitOptions & { readonly objects: string };
 
 const FOLDER = '40000';
 const EMPTY: Tree = new Map();
-const ENTRIES_MAX = 50_000; // about 10 MB
+const ENTRIES_MAX = 50_000; // cache limit, about 10 MB
 const known = new Map<string, Tree>();
 let knownEntries = 0;
 
-/** `tree` with these files set, or removed where the value is null. Null when a file and a folder change places. */
+/**
+ * Returns `tree` with the given files set, or removed where the value is null. Returns null if a file would replace a folder or
+ * the reverse.
+ */
 export async function editTree(
   io: GitIo,
   options: Options,
@@ -55,7 +59,10 @@ export async function editTree(
   return root === null ? null : writer.finish(options.objects, root);
 }
 
-/** A three-way merge of trees. Null unless the two sides changed different files and neither removed a folder that the other used. */
+/**
+ * Three-way merge of trees. Returns null unless the two sides changed different files and neither removed a folder that the other
+ * changed.
+ */
 export async function mergeDisjoint(
   io: GitIo,
   options: Options,
@@ -86,7 +93,7 @@ export async function mergeDisjoint(
   return root === null ? null : writer.finish(options.objects, root);
 }
 
-/** Object ids of everything in a tree that is not a folder, by path, in git's order. */
+/** Maps the path of every non-folder entry in a tree to its object id, in git's order. */
 export async function filesOf(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
@@ -102,7 +109,7 @@ export async function filesOf(io: GitIo, options: GitOptions, tree: string): Pro
   return files;
 }
 
-/** Collects the trees of one result, so that nothing is written for a result that git has to make after all. */
+/** Buffers the tree objects of one result, so that nothing is written if the operation falls back to git. */
 class Writer {
   readonly #like: string;
   readonly #objects: LooseObject[] = [];
@@ -116,7 +123,7 @@ class Writer {
     else parent.set(name, { mode: FOLDER, sha: this.#add(folder) });
   }
 
-  /** Durable when it resolves. */
+  /** Writes all buffered trees durably and returns the id of the root. */
   async finish(objects: string, root: Tree): Promise<string> {
     const sha = this.#add(root);
     await Promise.all(this.#objects.map((object) => writeObject(objects, object)));
@@ -147,7 +154,7 @@ async function treeOf(io: GitIo, options: GitOptions, sha: string | undefined): 
   return sha === undefined ? EMPTY : (known.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
 }
 
-/** The tree, and with `deep` all below it, by id. */
+/** Reads a tree from git, with all its subtrees if `deep` is set. The result is keyed by id. */
 async function load(io: GitIo, options: GitOptions, root: string, deep: boolean): Promise<ReadonlyMap<string, Tree>> {
   const args = ['ls-tree', '-z', '--full-tree', ...(deep ? ['-r', '-t'] : []), root];
   const done = await git(io, args, options);
@@ -155,7 +162,7 @@ async function load(io: GitIo, options: GitOptions, root: string, deep: boolean)
   const byPath = new Map([['', new Map<string, TreeEntry>()]]);
   const trees = new Map([[root, byPath.get('')!]]);
   for (let at = 0, end = done.bytes.indexOf(0); end >= 0; at = end + 1, end = done.bytes.indexOf(0, at)) {
-    // Each field is decoded on its own: a slice of one long string would keep all of it in memory.
+    // Decode each field separately, because a slice of one long string would keep the whole string in memory.
     const tab = done.bytes.indexOf(9, at);
     const mode = done.bytes.toString('latin1', at, at + 6).replace(/^0/, '');
     const entry = { mode, sha: done.bytes.toString('latin1', tab - root.length, tab) };

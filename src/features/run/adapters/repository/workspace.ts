@@ -1,7 +1,7 @@
 /**
- * A private repository per attempt: shared objects, its own everything else, detached at an explicit commit. It inherits no
- * branch, remote, hook, stash or configuration, and what is done to any of these in it reaches nobody. The user's objects are
- * read through alternates and never written. It never decides what a task may change; `take.ts` looks at what was done.
+ * Creates and discards the workspace of an attempt: a private git repository with a detached HEAD at a given commit. It inherits
+ * no branches, remotes, hooks, stash or configuration, and changes to these do not affect the user. The user's objects are read
+ * through alternates and never written. `take.ts` later collects what the agent changed.
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,18 +21,24 @@ import { foldersOf } from './scrub.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
-  /** Puts dependencies into a fresh tree. What it leaves there is not taken as the agent's change. */
+  /** Installs dependencies into a fresh tree. The files that it creates are not treated as part of the agent's change. */
   readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
 }
 
 const OWNER = 'fence';
 
-/** The index as the checkout left it, kept where the agent cannot write: `take` reads only the files that were touched since. */
+/**
+ * The path of the index saved right after checkout, where the agent cannot write. It lets `take.ts` read only the files modified
+ * since.
+ */
 export const baseIndexOf = (attempt: string, base: string): string => join(attempt, `${base}.index`);
-/** The entries of the earlier attempt's change, if the workspace began with one. */
+/** The path of the index with the earlier attempt's change, if the workspace started with one. */
 export const earlierIndexOf = (attempt: string): string => join(attempt, 'earlier.index');
 
-/** What the clone's own git says and does: agents' commits work without `user.name`, sign nothing and start nothing. */
+/**
+ * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits are not signed and start no
+ * other programs.
+ */
 const CLONE_CONFIG: readonly string[] = [
   '[core]',
   '\tlogAllRefUpdates = true',
@@ -61,7 +67,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const started = performance.now();
     const repository = await repositoryAt(io, payload.repository);
     const tree = join(attempt, 'tree');
-    // A crash left half of it: the same payload gives the same clean workspace, so nothing of the first try is kept.
+    // Remove whatever a crashed try left, so that the same payload always gives the same clean workspace.
     await removeAttempt(attempt, options.places);
     mkdirSync(attempt, { recursive: true });
     writeFileSync(join(attempt, OWNER), String(payload.fence));
@@ -70,7 +76,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const { inTree, index } = await checkOutPooled(io, repository, wanted);
     writeFileSync(join(tree, '.git', 'info', 'exclude'), excludes(repository));
     if (earlier !== null) {
-      // The earlier change stays in the files, as edits on top of the base: HEAD and index are the base's.
+      // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
       await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
       writeFileSync(earlierIndexOf(attempt), index);
     }
@@ -83,7 +89,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
   }
 
-  /** The tree of `base` with the change of `from` put on top, or null when the two do not fit. */
+  /** Returns the tree of `payload.base` with the change of `from` applied, or null if they conflict. */
   async function earlierChange(
     payload: work.WorkspacePayload,
     from: string,
@@ -117,7 +123,7 @@ function removeAttempt(attempt: string, places: Places): Promise<void> {
   return removeInBackground(attempt, places.trash);
 }
 
-/** The fence of the attempt that the directory was made for; 0 when it does not say. */
+/** Returns the fencing token of the attempt that the directory was created for, or 0 if it is not recorded. */
 export function ownerOf(attempt: string): number {
   try {
     return Number(readFileSync(join(attempt, OWNER), 'utf8')) || 0;
@@ -128,7 +134,7 @@ export function ownerOf(attempt: string): number {
 
 const turns = new Map<string, Promise<unknown>>();
 
-/** Orders making and removing one directory: the discard of an attempt runs beside the start of the next. */
+/** Serializes operations on one directory, because discarding an attempt can overlap with starting the next. */
 async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> {
   const turn = (turns.get(directory) ?? Promise.resolve()).then(step, step);
   turns.set(directory, turn);
@@ -139,7 +145,10 @@ async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> 
   }
 }
 
-/** What is in the tree and not among the entries, ignored or not. A whole folder ends in `/`. */
+/**
+ * Lists the paths in `tree` that are not in `entries`, including ignored ones. An entirely untracked folder is listed once,
+ * ending in `/`.
+ */
 function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
   const folders = foldersOf(entries);

@@ -1,4 +1,7 @@
-/** The agent `codemod`: applies the rule of its task to exactly the files of its task. */
+/**
+ * The agent program of the `codemod` goal. It applies the task's ast-grep rules or jscodeshift transform to the task's files
+ * only.
+ */
 import { readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,6 +21,7 @@ if (failed !== null) {
   process.exitCode = 1;
 }
 
+/** Returns an error message, or null on success. */
 async function apply(job: CodemodJob): Promise<string | null> {
   if (job.kind === 'jscodeshift')
     return transform(

@@ -1,6 +1,6 @@
 /**
- * ast-grep rule files: read, matched and applied through `@ast-grep/napi`, which is an optional package. A fix is made only where it
- * can be made as ast-grep itself would; what goes beyond (ranges that a fix expands, several fixes to choose from) is said.
+ * Reads, matches and applies ast-grep rule files through the optional package `@ast-grep/napi`. A fix is applied only if the
+ * result is the same as with ast-grep itself. Unsupported fixes (expanded ranges, several alternatives) are reported in notes.
  */
 import type { NapiConfig, SgNode } from '@ast-grep/napi';
 
@@ -29,7 +29,7 @@ const LANGUAGES: Readonly<Record<string, readonly [language: string, files: RegE
   html: ['Html', /\.(?:x?html|htm)$/],
 };
 
-/** Only rules named `id` when it is given. */
+/** Parses a YAML rule file. If `id` is given, only the rules with that id are returned. */
 export async function readRules(text: string, id: string | null): Promise<RuleFile> {
   const yaml = await import('yaml');
   const rules: Rule[] = [];
@@ -79,7 +79,7 @@ export function covers(rule: Rule, path: string): boolean {
   return LANGUAGES[rule.language]![1].test(path);
 }
 
-/** Lines (from 1) of its matches, those inside of another one left out: a fix replaces the outer one. */
+/** Returns the 1-based line of each match. Nested matches are omitted, because a fix replaces the outer one. */
 export function matchesOf(api: Api, rule: Rule, text: string): number[] {
   return outermost(parsed(api, rule, text).findAll(rule.config)).map((node) => node.range().start.line + 1);
 }
@@ -103,7 +103,7 @@ function outermost(nodes: readonly SgNode[]): SgNode[] {
   return kept;
 }
 
-/** `$A` and `$$$ARGS` filled in, further lines indented as the match is. */
+/** Expands `$A` and `$$$ARGS` in a fix template, and indents its continuation lines like the match. */
 function spelled(fix: string, node: SgNode, text: string): string {
   const { line, column } = node.range().start;
   const indent = /^\s*/.exec(text.split('\n')[line]!.slice(0, column))![0];

@@ -1,4 +1,7 @@
-/** `--goal codemod <rule>`: an ast-grep rule file, a rule in it (`rules.yml#id`), or a jscodeshift transform. Never unasked. */
+/**
+ * Defines the goal `--goal codemod <rule>`, where the argument is an ast-grep rule file, one rule in it (`rules.yml#id`) or a
+ * jscodeshift transform. It runs only on request.
+ */
 import { access } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import type { Goal } from '../../goal-types.ts';
@@ -17,7 +20,7 @@ export const codemod: Goal = {
     if (argument === null || argument === '')
       return { ...NOTHING, notes: ['codemod needs a rule: --goal "codemod rules/x.yml"'] };
     const [path = '', id] = argument.split('#');
-    // A rule that is not committed is not in the checkout: it is read where the person has it.
+    // An uncommitted rule file is not in the probe's checkout, so pass its absolute path in the user's working tree.
     const absolute = isAbsolute(path) ? path : join(repository, path);
     const untracked =
       (await scene.read(path)) === null &&
@@ -36,7 +39,7 @@ export const codemod: Goal = {
           argv: programArgv(import.meta.url, './probe'),
           argument: asked,
           timeout: PROBE_MS,
-          keeps: false, // the rule may change without the tree
+          keeps: false, // do not cache the result, since the rule can change while the tree does not
         }),
       ],
       agents: [agentOf({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' })],

@@ -1,14 +1,14 @@
-/** jscodeshift transforms, run by the repository's own jscodeshift: nobody else knows which parser its code needs. */
+/** Runs jscodeshift transforms with the repository's own jscodeshift installation, which has the parsers that its code needs. */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runChild } from '../programs/child.ts';
 
-/** Words on a command line are bounded by the system. */
+/** Files per invocation, to stay within the system's limit on command line length. */
 const FILES_MAX = 500;
 
 export const INSTALL = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
 
-/** Transforms these files in place. Null = done, else why not. */
+/** Transforms the files in place. Returns null on success, or an error message. */
 export async function transform(top: string, file: string, files: readonly string[], timeoutMs: number): Promise<string | null> {
   const bin = join(top, 'node_modules', '.bin', 'jscodeshift');
   if (

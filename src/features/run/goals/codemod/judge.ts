@@ -1,4 +1,7 @@
-/** The judge of codemod tasks: what matched at the base and matches no longer is closed; changes elsewhere and new matches refuse. */
+/**
+ * The judge program for codemod tasks, which evaluates a candidate change. It reports as closed the matches that existed in the
+ * base commit and are now gone. It rejects a change that adds matches or touches files outside the task.
+ */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -39,7 +42,7 @@ async function matched(): Promise<work.JudgeAnswer> {
   return { closed, refused };
 }
 
-/** Done is what another run of the transform leaves as it is. */
+/** A file counts as done if running the transform again does not change it. */
 async function shifted(): Promise<work.JudgeAnswer> {
   const read = (path: string): Promise<string> => readFile(join(question.workspace, path), 'utf8').catch(() => '');
   const before = await Promise.all(job.files.map(read));
