@@ -1,6 +1,7 @@
 /**
- * Skein's own goal pack: what a repository asks for by itself, and what its owner may ask for on top. Agents without a model do the
- * work; compilers, linters and the repository's own tests judge it. Built on nothing but the published package.
+ * Skein's built-in goal pack. A goal finds work in a repository when no task was written. Some goals run by default and others
+ * only on request. Agents that need no model do the work, and compilers, linters and the repository's tests judge it. The pack
+ * uses only Skein's public API.
  */
 import type { GoalPack } from '../goal-types.ts';
 import { codemod } from './codemod/goal.ts';
@@ -11,6 +12,6 @@ import { typeErrorsGoal, typesGoal } from './types/goal.ts';
 
 export const pack: GoalPack = {
   name: 'delegation',
-  // The unasked ones in the order in which they are looked for: what pays most for the least time first.
+  // The default goals come first, in the order in which they run: the most benefit for the least time first.
   goals: [fixable, typeErrorsGoal, health, mutants, lint, typesGoal, codemod],
 };

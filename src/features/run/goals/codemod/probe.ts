@@ -1,6 +1,6 @@
 /**
- * The probe behind `--goal codemod <rule>`: where a rule matches and its fix makes the match go away. It tries the fix in memory or in
- * its private checkout; only what is gone afterwards is offered.
+ * The probe program for `--goal codemod <rule>`. It finds where the rule matches, tries the fix in memory or in its private
+ * checkout, and creates tasks only for the matches that the fix removes.
  */
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -15,14 +15,14 @@ import type { CodemodJob } from './job.ts';
 import { transform } from './jscodeshift.ts';
 
 const CLUSTER_FILES_MAX = 25;
-/** `input` of a task is bounded by its contract. */
+/** The task contract limits the size of `input`. */
 const INPUT_MAX = 14_000;
-/** Findings that a person reads; the tasks hold all files. */
+/** Limits only the findings shown to the user. The tasks cover all files. */
 const FINDINGS_MAX = 50;
 
 interface Change {
   readonly path: string;
-  /** By rule: matches, and how many of them the fix makes go away. */
+  /** For each rule, the number of matches and how many of them the fix removes. */
   readonly gone: Readonly<Record<string, readonly [was: number, goes: number]>>;
   readonly line: number;
 }
@@ -110,7 +110,7 @@ interface Found {
   readonly id: string | null;
 }
 
-/** A file, a file and an id behind `#`, or an id in the rule directories of sgconfig.yml. */
+/** Loads the rule that `argument` names: a file, `file#id`, or an id in one of the rule directories of sgconfig.yml. */
 async function ruleText(argument: string): Promise<Found | null> {
   const [path = '', id = null] = argument.split('#');
   const text = await atPath(path);
@@ -134,7 +134,7 @@ function atPath(path: string): Promise<string | null> {
   return readFile(isAbsolute(path) ? path : join(question.workspace, path), 'utf8').catch(() => null);
 }
 
-/** Only the rule that was asked for, so that agent and judge look at nothing else. */
+/** Keeps only the requested rule, so that the agent and the judge see no others. */
 function rulesText(rules: readonly Rule[], text: string, id: string | null): string {
   if (id === null) return text;
   return text
@@ -151,7 +151,7 @@ async function shifted(argument: string): Promise<void> {
     note(`codemod: ${argument} does not exist`);
     return;
   }
-  // A transform may import its neighbours: it stays where it is when it is tracked.
+  // A tracked transform is used in place, because it may import neighbouring files.
   const own = isAbsolute(argument) ? await keep(text, extname(argument)) : argument;
   const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
   const texts = new Map<string, string>();
@@ -191,15 +191,20 @@ function firstChange(before: string, after: string): number {
   return n < 0 ? 1 : n + 1;
 }
 
-// ---- both ---------------------------------------------------------------------------------------------------------------
+// ---- shared ------------------------------------------------------------------------------------------------------------
 
-/** A copy in the run's shared directory: the person's file may be gone or changed when an agent comes to it. */
+/**
+ * Saves a copy in the run's shared directory and returns its name. The user's file may change or disappear before an agent runs.
+ */
 async function keep(text: string, ending: string): Promise<string> {
   const name = `codemod-${createHash('sha256').update(text).digest('hex').slice(0, 12)}${ending}`;
   await writeFile(join(question.shared, name), text);
   return name;
 }
 
+/**
+ * Reports the changes as findings, and creates one task per group of files. `show` builds the command that displays the matches.
+ */
 function tell(
   changes: readonly Change[],
   job: Pick<CodemodJob, 'kind' | 'file'>,

@@ -1,17 +1,19 @@
-/** Import cycles that exist when the program runs: modules that need each other while they are loaded. */
+/** Finds runtime import cycles: modules that import each other at load time. Type-only imports do not count. */
 import type { ModuleGraph } from '../../io/checks/for-programs.ts';
 
 export interface Cycles {
-  /** The shortest one, its first module again at the end; empty = none. */
+  /** The shortest cycle, with its first module repeated at the end. Empty if there is none. */
   readonly shortest: readonly string[];
-  /** Groups of modules that all need each other. */
+  /** The strongly connected components: groups of modules that all depend on each other. */
   readonly groups: readonly (readonly string[])[];
 }
 
-/** True when `from` needs `to` for more than its types. */
+/** Whether `from` imports a value from `to`, rather than only types. */
 export type NeedsValue = (from: string, to: string) => boolean;
 
-/** O(modules + imports) for the groups, then a breadth-first walk from each module in one. */
+/**
+ * Finds the groups in O(modules + imports), then runs a breadth-first search from each of their modules for the shortest cycle.
+ */
 export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
   const edges = new Map<string, string[]>();
   for (const [path, node] of graph.modules)
@@ -23,7 +25,7 @@ export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, n
             .map((one) => one.path),
         ),
       ]);
-  // What only its types tie together falls apart when types are erased: ask about the few edges inside groups alone.
+  // Drop type-only edges, which the compiler erases. That test is expensive, so apply it only to the few edges inside groups.
   for (const group of groupsOf(edges))
     for (const path of group)
       edges.set(
@@ -40,7 +42,7 @@ export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, n
   return { shortest, groups };
 }
 
-/** Tarjan's strongly connected components of more than one module, without recursion. */
+/** Returns the strongly connected components with more than one module, using an iterative form of Tarjan's algorithm. */
 function groupsOf(edges: ReadonlyMap<string, readonly string[]>): string[][] {
   const index = new Map<string, number>();
   const low = new Map<string, number>();

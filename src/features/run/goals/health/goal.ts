@@ -1,4 +1,7 @@
-/** The goal about the checks themselves: findings and measures, no tasks. Timing wants a quiet machine, so that part comes last. */
+/**
+ * Defines the `health` goal, which reports findings and measurements about the repository and its checks, but creates no tasks.
+ * The timing probe runs last, because it needs an otherwise idle machine.
+ */
 import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { NOTHING, probeOf } from '../programs/plan.ts';

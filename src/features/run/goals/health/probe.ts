@@ -1,6 +1,6 @@
 /**
- * How well a repository's checks serve it: which tests do not always say the same, which are slow, how long each check takes alone
- * and side by side. It runs the checks, and only them, in its private checkout, one thing at a time.
+ * The timing probe of the `health` goal. It reruns the repository's checks in a private checkout to find flaky and slow tests,
+ * and to measure how long the checks take alone and in parallel. It takes one measurement at a time.
  */
 import { join } from 'node:path';
 import { narrow } from '../../io/checks/for-programs.ts';
@@ -10,16 +10,16 @@ import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { seesTypesAlone } from '../programs/sources.ts';
 import { runTests, serialOptions, shuffledOptions, type TestRun, type Timed } from './runs.ts';
 
-/** Of the time left: re-runs are worth that much, and no more. */
+/** The fraction of the remaining time that optional reruns may use. */
 const SHARE = 0.5;
-/** Runs of each test check beside the baseline. */
+/** Reruns of each test check, in addition to the baseline run. */
 const RERUNS_MIN = 2;
 const RERUNS_MAX = 5;
 const FLAKY_MAX = 10;
 const SLOW_NAMED = 5;
 const SLOW_MS = 1000;
 const SLOW_SHARE = 0.2;
-/** A fifth of a run that is over in the blink of an eye is nothing that anybody waits for. */
+/** A test that takes more than `SLOW_SHARE` of the run counts as slow only if it also exceeds this duration. */
 const SLOW_FLOOR_MS = 300;
 
 const probe = openProbe();
@@ -41,7 +41,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     usable.filter((check) => check.kind === 'tests' && !seesTypesAlone(check)).map((check) => [check, []]),
   );
 
-  // One after the other, each alone: its own time, and the first re-run of the tests.
+  // Run each check alone. This measures its duration and serves as the first rerun of the tests.
   const alone = new Map<Check, number>();
   for (const check of usable) {
     if (left() < baseline(check)!.durationMs) {
@@ -97,7 +97,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     });
 }
 
-/** The first run of all reads everything from the disk: the middle one of several is compared. */
+/** Reports serial and parallel test times. The parallel time is a median, because the first run has a cold disk cache. */
 function timesOfTests(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: ReadonlyMap<Check, number>): void {
   if (serial.size === 0) return;
   const names = [...serial.keys()].map(({ name }) => name).join(', ');
@@ -125,7 +125,7 @@ function timesOfTests(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: Read
   });
 }
 
-/** Builds write what others read: only what looks is started together. */
+/** Measures the checks running in parallel. Builds are excluded, because they write files that other checks read. */
 async function sideBySide(alone: ReadonlyMap<Check, number>): Promise<void> {
   const { left, measure, question, baseline } = probe;
   const together = [...alone.keys()].filter(({ kind }) => kind !== 'build');
@@ -160,7 +160,7 @@ async function sideBySide(alone: ReadonlyMap<Check, number>): Promise<void> {
   });
 }
 
-/** A test that passed in one run and failed in another of the same tree. Answers how many there are. */
+/** Reports the tests that both passed and failed on the same tree, and returns their number. */
 function flakyTests(check: Check, list: readonly TestRun[]): number {
   const whole = list.filter((run) => run.ended === 'exit');
   const named = whole.filter((run) => run.states !== null);
@@ -254,7 +254,7 @@ function slowTests(check: Check, run: TestRun): void {
   for (const test of run.timed)
     if (test.file !== '' && test.nesting === 0 && !test.whole) files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
   const [file, ms] = [...files].toSorted((a, b) => b[1] - a[1])[0] ?? ['', 0];
-  // One slow test is the slow file, and was told already.
+  // Skip a file that is slow mainly because of the single test reported above.
   if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;
   probe.finding({
     kind: 'slow',
@@ -270,7 +270,7 @@ function slowTests(check: Check, run: TestRun): void {
   });
 }
 
-/** A runner of the repository's own as configured at a prompt. */
+/** Prefixes a locally installed test runner with `npx`, so that the user can paste the command into a shell. */
 function prompt(line: string): string {
   return /^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)
     ? line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ')

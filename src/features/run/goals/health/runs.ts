@@ -1,4 +1,4 @@
-/** Runs of one test check, and what can be read from them: who passed, how long each test took. */
+/** Runs one test check for the `health` goal, optionally serially or shuffled, and extracts each test's result and duration. */
 import { join } from 'node:path';
 import { narrow, plain, readTests, runnerOf } from '../../io/checks/for-programs.ts';
 import { type ChildEnd, runChild } from '../programs/child.ts';
@@ -8,29 +8,30 @@ import { readEvents } from '../programs/test-events.ts';
 
 export interface Timed {
   readonly name: string;
-  /** '' = unknown. */
+  /** '' if unknown. */
   readonly file: string;
   readonly line: number;
   readonly ms: number;
   readonly state: 'pass' | 'fail' | 'skip';
-  /** It holds other tests. */
+  /** Whether it contains other tests. */
   readonly parent: boolean;
+  /** Whether this entry represents a whole file rather than one test. */
   readonly whole: boolean;
   readonly nesting: number;
 }
 
 export interface TestRun {
-  /** How it was started: '' = as the repository does. */
+  /** The extra options that it was run with, or '' for the repository's own command. */
   readonly how: string;
   readonly ended: ChildEnd['ended'];
   readonly code: number | null;
   readonly ms: number;
-  /** By a name that is the same in every run; null = the runner names none. */
+  /** Results keyed by a name that is stable across runs. Null if the runner prints no test names. */
   readonly states: ReadonlyMap<string, 'pass' | 'fail' | 'skip'> | null;
   readonly timed: readonly Timed[];
 }
 
-/** One file after the other. */
+/** Each runner's options for running one test file at a time. */
 const SERIAL: Readonly<Record<string, readonly string[]>> = {
   node: ['--test-concurrency=1'],
   borp: ['--concurrency=1'],
@@ -39,7 +40,7 @@ const SERIAL: Readonly<Record<string, readonly string[]>> = {
   jest: ['--runInBand'],
   ava: ['--concurrency=1'],
 };
-/** In another order. */
+/** Each runner's options for running tests in random order. */
 const SHUFFLED: Readonly<Record<string, readonly string[]>> = {
   node: ['--test-randomize'],
   vitest: ['--sequence.shuffle'],
@@ -48,7 +49,7 @@ const SHUFFLED: Readonly<Record<string, readonly string[]>> = {
 
 export function serialOptions(check: Check): readonly string[] | null {
   const options = SERIAL[runnerOf(check) ?? ''] ?? null;
-  // What the repository sets itself is its own decision.
+  // Do not override an option that the repository's command already sets.
   return options === null || options.some((option) => check.command.includes(option.split('=')[0]!)) ? null : options;
 }
 
@@ -56,7 +57,7 @@ export async function shuffledOptions(top: string, check: Check): Promise<readon
   const options = SHUFFLED[runnerOf(check) ?? ''] ?? null;
   if (options === null || check.command.includes(options[0]!)) return null;
   if (runnerOf(check) !== 'node') return options;
-  // Only the newer ones can.
+  // Only newer versions of Node support this option.
   const { code } = await runChild({ command: ['node', ...options, '--version'], cwd: top, top, timeoutMs: 10_000 });
   return code === 0 ? options : null;
 }
@@ -71,7 +72,7 @@ export async function runTests(top: string, check: Check, options: readonly stri
   const command = narrow(check, null, { options: [...reporterOptions(check), ...options] });
   const ended = await runChild({ command: command ?? check.command, cwd: join(top, check.directory), top, timeoutMs });
   const all = readEvents(ended.stdout);
-  // A file that failed is news only when no test in it did: it could not be loaded.
+  // Keep a file-level event only if no test in that file failed, as when the file could not be loaded.
   const events = all.filter(
     (one) => !one.whole || !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
   );
@@ -90,7 +91,7 @@ function statesOf(text: string): TestRun['states'] {
   return tests === null ? null : new Map(Object.entries(tests));
 }
 
-/** A loop gives several tests one name and one line: they count as one, as bad as its worst. */
+/** Tests generated in a loop can share a name and line. They count as one test with the worst of their results. */
 function worst(rows: readonly (readonly [string, Timed['state']])[]): ReadonlyMap<string, Timed['state']> {
   const order = { fail: 2, pass: 1, skip: 0 };
   const states = new Map<string, Timed['state']>();
@@ -100,7 +101,7 @@ function worst(rows: readonly (readonly [string, Timed['state']])[]): ReadonlyMa
 }
 
 function fromEvents(events: ReturnType<typeof readEvents>): Timed[] {
-  // Tests inside another one end before it, right in front of it in its file.
+  // Nested tests finish before their parent, so a parent directly follows a more deeply nested event of the same file.
   const last = new Map<string, number>();
   return events.map((event) => {
     const parent = event.whole || (last.get(event.file) ?? 0) > event.nesting;
@@ -109,7 +110,7 @@ function fromEvents(events: ReturnType<typeof readEvents>): Timed[] {
   });
 }
 
-/** `✔ name (12ms)`, `✓ file > name 12ms`, `ok 1 - name # time=12ms`. */
+/** Parses lines such as `✔ name (12ms)`, `✓ file > name 12ms` and `ok 1 - name # time=12ms`. */
 function fromText(text: string): Timed[] {
   const found: Timed[] = [];
   for (const line of plain(text).split('\n')) {

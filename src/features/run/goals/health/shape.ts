@@ -1,5 +1,6 @@
 /**
- * What a repository is: packages, languages, size, import graph, checks that it lacks. It reads files and starts nothing.
+ * The static probe of the `health` goal. It reports a repository's packages, languages, size, import cycles and missing checks.
+ * It only reads files and starts no programs.
  */
 import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
@@ -8,7 +9,7 @@ import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE, isSource } from '../programs/sources.ts';
 import { cyclesOf, type NeedsValue } from './cycles.ts';
 
-/** Files whose lines are counted: some seconds of reading. */
+/** The maximum number of files whose lines are counted, which takes a few seconds. */
 const COUNTED_MAX = 20_000;
 const TEXT_MAX = 2 * 1024 * 1024;
 
@@ -108,7 +109,10 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
   });
 }
 
-/** In TypeScript an import of which only types are used is erased: that takes the parser, and is asked for edges in cycles alone. */
+/**
+ * Returns a test of whether an import is needed at run time. TypeScript erases imports that are used only as types. Detecting
+ * that requires the compiler, so it is done lazily, only for edges in cycles.
+ */
 async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGraph): Promise<NeedsValue> {
   if (![...texts.keys()].some((path) => /\.[cm]?tsx?$/.test(path))) return () => true;
   const ts = await import('typescript-classic').then(
@@ -121,7 +125,7 @@ async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGra
     if (!/\.[cm]?tsx?$/.test(from)) return true;
     const specifiers = used.get(from) ?? valueSpecifiers(ts, from, texts.get(from) ?? '');
     used.set(from, specifiers);
-    // Specifiers end as the module's path does; index files are named by their directory.
+    // Match a specifier to a module by its last path segment. An index file is referred to by its directory name.
     const stem = to.replace(/(?:\/index)?(?:\.d)?\.[cm]?[jt]sx?$/, '');
     const name = stem.slice(stem.lastIndexOf('/') + 1);
     const others = graph.modules.get(from)!.imports.length;
@@ -144,7 +148,7 @@ function valueSpecifiers(ts: typeof import('typescript-classic'), path: string, 
   return new Set([...out.matchAll(/(?:\bfrom|\bimport|\brequire\()\s*["']([^"']+)["']/g)].map((match) => match[1]!));
 }
 
-/** npm's own placeholder for a test script is none. */
+/** Reports a package without tests. npm's placeholder test script does not count as one. */
 async function missing({ question, finding, read }: Probe): Promise<void> {
   const manifest = await read('package.json');
   if (manifest === null) return;

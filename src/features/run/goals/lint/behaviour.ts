@@ -1,10 +1,10 @@
 /**
- * Rules whose own documentation says that their repair may change what a program does: the order in which modules are loaded,
- * what an expression returns, when something is evaluated. ESLint has no mark for it; oxlint, biome and ruff keep such repairs
- * behind an option of their own, which is never given.
+ * ESLint rules whose automatic fix may change a program's behaviour, according to their own documentation: module load order, the
+ * value of an expression, or the time of evaluation. ESLint does not flag such fixes. oxlint, biome and ruff apply them only with
+ * a separate option, which Skein never passes.
  */
 export const CHANGES_BEHAVIOUR: readonly string[] = [
-  // imports are moved past modules with effects
+  // These reorder imports or other code that may have side effects.
   'sort-imports',
   'import/order',
   'import/first',
@@ -14,7 +14,7 @@ export const CHANGES_BEHAVIOUR: readonly string[] = [
   'perfectionist/sort-imports',
   'perfectionist/sort-objects',
   'perfectionist/sort-classes',
-  // another value for some inputs
+  // These give a different value for some inputs.
   '@typescript-eslint/prefer-optional-chain',
   '@typescript-eslint/prefer-nullish-coalescing',
   '@typescript-eslint/no-unnecessary-boolean-literal-compare',
@@ -26,6 +26,6 @@ export const CHANGES_BEHAVIOUR: readonly string[] = [
   'unicorn/prefer-string-replace-all',
   'unicorn/prefer-number-properties',
   'unicorn/prefer-at',
-  // a hook runs at other times
+  // This changes when a hook runs.
   'react-hooks/exhaustive-deps',
 ];

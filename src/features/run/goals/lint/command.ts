@@ -1,10 +1,13 @@
-/** A linter's command as the repository writes it: program, options and files, without what only concerns how it prints. */
+/**
+ * Parses a repository's linter command into its program, options and paths. Options that only affect output, fixing or caching
+ * are dropped.
+ */
 
 export interface LintCommand {
   readonly tool: ToolName;
-  /** Assignments before it. */
+  /** Environment variable assignments that precede the program. */
   readonly env: Readonly<Record<string, string>>;
-  /** Subcommand and options, without files and without `--fix`, formats and caches. */
+  /** The subcommand and options, without paths, `--fix`, output formats and cache options. */
   readonly options: readonly string[];
   readonly paths: readonly string[];
 }
@@ -21,7 +24,7 @@ export type ToolName =
   | 'ruff format'
   | 'black';
 
-/** Options with a value in the next word. */
+/** Each tool's options that take a value in the next word. */
 const VALUED: Readonly<Record<string, RegExp>> = {
   eslint:
     /^(?:-c|--config|--ext|--rulesdir|--plugin|--parser|--parser-options|--resolve-plugins-relative-to|--ignore-path|--ignore-pattern|--rule|--env|--global|--flag|--concurrency|--suppressions-location)$/,
@@ -33,13 +36,16 @@ const VALUED: Readonly<Record<string, RegExp>> = {
   black:
     /^(?:--config|-l|--line-length|-t|--target-version|--include|--exclude|--extend-exclude|--force-exclude|-W|--workers|--required-version)$/,
 };
-/** What changes the report, writes, or remembers: with its value in the next word, or alone. */
+/**
+ * Options to drop because they affect output, write files or use a cache. These take a value in the next word, and those in
+ * `REPORT` do not.
+ */
 const REPORT_VALUED =
   /^(?:-f|--format|--formatter|-o|--output-file|--output-format|--cache-location|--cache-strategy|--cache-file|--max-warnings|--reporter|--fix-type)$/;
 const REPORT =
   /^(?:--fix|--fix-dry-run|--write|-w|--apply|--check|-c|-l|--list-different|--diff|--cache|--color|--no-color|--colors|-v|--verbose|--stats|--quiet-exit|(?:--format|--formatter|--output-format|--output-file|--cache-\w+|--max-warnings|--reporter|--fix-type)=.*)$/;
 
-/** Null for anything but one linter started in the ordinary way. */
+/** Returns null unless `command` is a plain invocation of one supported linter. */
 export function lintCommand(command: string): LintCommand | null {
   if (/[|;&<>()`$\\\n]/.test(command)) return null;
   const words = (command.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) =>
@@ -70,7 +76,7 @@ export function lintCommand(command: string): LintCommand | null {
   const paths: string[] = [];
   for (let i = 0; i < rest.length; i += 1) {
     const word = rest[i]!;
-    // `-c` names settings for some and only checks for others.
+    // `-c` names a config file for most tools, but means `--check` for prettier.
     if (valued.test(word) && !(name === 'prettier' && word === '-c')) options.push(word, ...rest.slice((i += 1), i + 1));
     else if (REPORT_VALUED.test(word)) i += 1;
     else if (REPORT.test(word)) continue;

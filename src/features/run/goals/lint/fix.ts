@@ -1,4 +1,4 @@
-/** The agent `lint-fix`: the linter's own repair on exactly the files of its task. It changes nothing else and decides nothing. */
+/** The `lint-fix` agent program. It runs the linter's automatic fix on the task's files only. */
 import { readFileSync } from 'node:fs';
 import type { LintJob } from './job.ts';
 import { Linter } from './linter.ts';

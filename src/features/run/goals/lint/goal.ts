@@ -1,10 +1,13 @@
-/** The goals about the repository's own linter: what it can repair is asked for by having it; everything else is opt-in. */
+/**
+ * Defines the two goals that apply a linter's automatic fixes. `fixable` runs by default if a check uses a linter, and applies
+ * only safe fixes. `lint` runs on request and applies all of them.
+ */
 import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { agentOf, NOTHING, probeOf } from '../programs/plan.ts';
 import { lintCommand } from './command.ts';
 
-/** A linter over a large repository takes minutes; it is asked three times. */
+/** A linter takes minutes on a large repository, and the probe runs it three times. */
 const PROBE_MS = 600_000;
 const AGENT_MS = 300_000;
 
@@ -19,7 +22,7 @@ function plan(goal: string, says: string): GoalPlan {
 const isLinted = ({ checks }: GoalScene): boolean =>
   checks.some(({ command }) => lintCommand(command) !== null || /\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(command));
 
-/** `--goal lint`. */
+/** Selected with `--goal lint`. */
 export const lint: Goal = {
   name: 'lint',
   says: 'all lint findings with an automatic fix',
@@ -27,7 +30,10 @@ export const lint: Goal = {
   plan: () => Promise.resolve(plan('lint', 'all lint findings with an automatic fix')),
 };
 
-/** Part of a run without tasks: only what a check of the repository reports and its own tool repairs. */
+/**
+ * Runs by default when no tasks are given. Covers only findings that one of the repository's checks reports and its linter can
+ * fix.
+ */
 export const fixable: Goal = {
   name: 'fixable',
   says: 'lint findings with a safe automatic fix',

@@ -1,17 +1,20 @@
-/** What a task of the linter goals carries in its `input`: written by the probe, read by the agent and the judge. */
+/** The `input` of a lint task, which the probe writes and the agent and judge read. */
 import type { LintCommand } from './command.ts';
 
 export interface LintJob {
   readonly directory: string;
   readonly command: LintCommand;
   readonly files: readonly string[];
-  /** Rules whose repairs are not asked for. */
+  /** Rules whose fixes must not be applied. */
   readonly without: readonly string[];
-  /** What the linter said about these files at the base: path, rule, how often. */
+  /** The number of findings in the base commit, by path and rule. */
   readonly before: Readonly<Record<string, Readonly<Record<string, number>>>>;
 }
 
-/** A finding as an item of credit; the n-th of its rule in its file. */
+/**
+ * Returns the id of the n-th finding of a rule in a file. The judge reports fixed findings by these ids, which agents are
+ * credited for.
+ */
 export function itemOf(path: string, rule: string, n: number): string {
   return `lint ${path} ${rule} ${n}`;
 }

@@ -1,6 +1,7 @@
 /**
- * The judge of linter tasks: asks the repository's linter about the files of the task as they are in the candidate. What it said at
- * the base and says no longer is closed; one finding that it did not have, or one changed file outside the task, refuses the change.
+ * The judge program for lint tasks. It runs the repository's linter on the task's files in the candidate change, and reports as
+ * closed the findings of the base commit that are gone. It rejects a change that adds a finding or touches a file outside the
+ * task.
  */
 import { readFileSync } from 'node:fs';
 import type { work } from '../../../../core/contracts/index.ts';

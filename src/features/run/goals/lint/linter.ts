@@ -1,21 +1,21 @@
 /**
- * A repository's linter as a program that can be asked: what it finds in which file, and to repair what it can. Always the
- * repository's own installation and settings. It reads reports; what is worth doing with them is decided elsewhere.
+ * A common interface to the supported linters, for listing findings per file and applying automatic fixes. It uses the
+ * repository's own installation and settings. It only runs the tool and parses its reports; the caller decides what to fix.
  */
 import { access, constants } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative } from 'node:path';
 import { type ChildEnd, runChild } from '../programs/child.ts';
 import type { LintCommand, ToolName } from './command.ts';
 
-/** How often each rule speaks, by file. Paths are relative to the top of the checkout. */
+/** The number of findings by file and rule. Paths are relative to the root of the checkout. */
 export type Counts = ReadonlyMap<string, ReadonlyMap<string, number>>;
 
 export interface Report {
   readonly ok: true;
   readonly counts: Counts;
-  /** Line of the first finding of each rule in each file: `path rule`. */
+  /** The line of the first finding of each rule in each file, keyed by `path rule`. */
   readonly lines: ReadonlyMap<string, number>;
-  /** Rules with a repair, as far as the tool says so beforehand; null = it does not say. */
+  /** The rules that have an automatic fix, or null if the tool's report does not say. */
   readonly fixable: ReadonlySet<string> | null;
   readonly ms: number;
 }
@@ -31,9 +31,9 @@ interface Said {
 interface Tool {
   readonly report: readonly string[];
   readonly fix: readonly string[];
-  /** Null = this is no report. */
+  /** Parses the tool's output. Returns null if it is not a valid report. */
   read(ended: ChildEnd): readonly Said[] | null;
-  /** False where the report says which findings can be repaired. */
+  /** True if the report does not say which findings are fixable. */
   readonly silentAboutFixes: boolean;
   readonly npm: boolean;
 }
@@ -163,12 +163,12 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
   },
 };
 
-/** Words on a command line are bounded by the system: some 2,000 paths. */
+/** Paths per invocation, to stay well within the system's limit on command line length (about 2,000 paths). */
 const PATHS_MAX = 500;
 
 export class Linter {
   readonly command: LintCommand;
-  /** Relative to the top, '' = top. */
+  /** Relative to the repository root, which is ''. */
   readonly directory: string;
   readonly #top: string;
   readonly #tool: Tool;
@@ -180,7 +180,7 @@ export class Linter {
     this.#tool = TOOLS[command.tool];
   }
 
-  /** The program as people start it from the linter's directory. */
+  /** The program as a user would type it in the linter's directory. */
   get spelled(): string {
     return `${this.#tool.npm ? 'npx ' : ''}${this.command.tool}`;
   }
@@ -189,7 +189,7 @@ export class Linter {
     return (await this.#bin()) !== null;
   }
 
-  /** What it finds, in these files or where the repository's command looks. */
+  /** Lints `files`, or the paths in the repository's own command if `files` is null. */
   async ask(files: readonly string[] | null, timeoutMs: number): Promise<Asked> {
     const counts = new Map<string, Map<string, number>>();
     const lines = new Map<string, number>();
@@ -219,9 +219,11 @@ export class Linter {
     return { ok: true, counts, lines, fixable: this.#tool.silentAboutFixes ? null : fixable, ms };
   }
 
-  /** Repairs what it can in these files by its own safe repairs, without the rules that are named. Null = done, else why not. */
+  /**
+   * Applies the tool's safe fixes to `files`, except for the rules in `without`. Returns null on success, or an error message.
+   */
   async fix(files: readonly string[], without: readonly string[], timeoutMs: number): Promise<string | null> {
-    // Without its rule, a comment that disables it would look unused: `--fix-type` leaves such comments alone.
+    // With a rule turned off, its disable comments would look unused. `--fix-type` stops ESLint from removing them.
     const off =
       without.length === 0
         ? []
@@ -260,7 +262,7 @@ export class Linter {
       places.push(join(at, 'node_modules', '.bin', name), join(at, '.venv', 'bin', name), join(at, 'venv', 'bin', name));
       if (at === this.#top || at === dirname(at)) break;
     }
-    // A linter that the repository does not bring itself is nobody's but the machine's; Python tools live there.
+    // Python tools are often installed globally, so search PATH for them. npm tools must come from the repository.
     if (!this.#tool.npm) places.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
     for (const place of places)
       if (

@@ -1,7 +1,7 @@
 /**
- * The probe behind `fixable` and `lint`: what the repository's own linter, under its own settings, finds and can repair by
- * itself. It lets the linter repair its private checkout and asks again, because only that shows what a repair really removes;
- * then it puts the checkout back. Suggestions are never applied.
+ * The probe program for the `fixable` and `lint` goals. It finds what the repository's linter, with its own settings, can fix
+ * automatically. To learn which findings a fix really removes, it applies the fixes in its private checkout, lints again and then
+ * restores the files. A linter's suggestions, as opposed to its fixes, are never applied.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -13,18 +13,18 @@ import { lintCommand } from './command.ts';
 import type { LintJob } from './job.ts';
 import { Linter, type Report } from './linter.ts';
 
-/** What a person reviews at one sitting. */
+/** Keeps each task small enough to review in one go. */
 const CLUSTER_FILES_MAX = 25;
 const CLUSTER_FINDINGS_MAX = 200;
-/** `input` of a task is bounded by its contract; this leaves room for names. */
+/** The task contract limits the size of `input`. This stays below that limit with some margin. */
 const INPUT_MAX = 14_000;
 const NAMED_FILES_MAX = 5;
-/** So many rules are still a short list, and a rule says more than a number of files. */
+/** Up to this many rules, findings are always grouped by rule, which is more informative than grouping by files. */
 const RULES_TOLD = 5;
 
 interface Repair {
   readonly path: string;
-  /** Findings gone, by rule. */
+  /** The number of findings that the fix removed, by rule. */
   readonly gone: ReadonlyMap<string, number>;
   readonly count: number;
 }
@@ -79,12 +79,13 @@ async function main({ question, note, left }: Probe): Promise<void> {
   }
 }
 
+/** A linter, and in `mends` the name of the check that runs it, if any. */
 interface Known {
   readonly linter: Linter;
   readonly mends: string | null;
 }
 
-/** The linters that checks start; on demand also those that are set up without a check. */
+/** Returns the linters that the checks run. For the explicit `lint` goal, also those that are configured but have no check. */
 async function lintersOf({ question, read }: Probe, asked: boolean): Promise<readonly Known[]> {
   const { workspace, checks } = question;
   const known: Known[] = [];
@@ -114,7 +115,10 @@ const SETTINGS: readonly (readonly [string, RegExp, string])[] = [
   ['ruff', /^(?:\.?ruff|pyproject)\.toml$/, 'ruff check .'],
 ];
 
-/** Repairs the checkout, asks again, puts it back. A file that got a new finding by its repair is not offered. */
+/**
+ * Applies the fixes, lints again and restores the files. A file whose fix adds a new finding is skipped. Returns an error message
+ * on failure.
+ */
 async function tryRepairs(
   linter: Linter,
   before: Report,
@@ -179,7 +183,7 @@ function report(
     );
   };
   const where = (files: readonly Repair[]): string => (files.length === 1 ? files[0]!.path : counted(files.length, 'file'));
-  // Whichever list is the shorter one to read.
+  // Group the findings by rule or by task, whichever gives the shorter list.
   if (byRule.size <= Math.max(clusters.length, RULES_TOLD))
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
       const count = sum(files.map((file) => file.gone.get(rule)!));
@@ -245,7 +249,7 @@ function jobOf(files: readonly Repair[], linter: Linter, before: Report, without
   };
 }
 
-/** Neighbours together, as much as one review and one task hold. */
+/** Groups files in path order into tasks that are small enough to review and fit the task contract. */
 function clustersOf(repairs: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): Repair[][] {
   const clusters: Repair[][] = [];
   for (const repair of repairs.toSorted((a, b) => (a.path < b.path ? -1 : 1))) {

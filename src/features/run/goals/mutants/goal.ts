@@ -1,4 +1,7 @@
-/** The goal about what tests notice. Changed programs run here: only a full sandbox, or a person who says so, lets them. */
+/**
+ * Defines the `mutants` goal, which measures how many small injected faults the tests detect. It runs modified code, so it
+ * requires the full sandbox unless the user explicitly asks for it.
+ */
 import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { NOTHING, probeOf } from '../programs/plan.ts';

@@ -1,6 +1,12 @@
-/** Explains why the lines that are listed are not simply the survivors of the measured sample. */
+/**
+ * Builds the note of the `mutants` goal that explains why the listed lines differ from the survivors in the sample that gave the
+ * mutation score.
+ */
 
-/** `survived`: in the sample. `listed`: those of them that are findings. `further`: findings from outside it. Null when they agree. */
+/**
+ * `survived` counts the survivors in the sample, `listed` those of them reported as findings, and `further` the findings from
+ * outside the sample. Returns null if the list matches the sample.
+ */
 export function listingNote(survived: number, listed: number, further: number): string | null {
   if (listed === survived && further === 0) return null;
   const sample = `mutants: the percentage comes from a random sample, in which ${survived} survived (${listed} listed)`;

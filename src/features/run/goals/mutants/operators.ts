@@ -1,8 +1,9 @@
 /**
- * Small changes of a program's meaning, one at a time: what a test suite that watches a line would notice. Taken from the tree
- * of a real parser, never from text; never in comments, strings, types, imports, logging, or messages of errors, nor where the
- * change is known to change nothing (a minimum taken with `<` is the same with `<=`) or the project says that no test looks
- * (coverage-ignore comments, platform and environment conditions).
+ * Generates mutants of a JavaScript or TypeScript file: small single changes in behaviour that a test covering the line should
+ * detect. They are derived from the syntax tree, never from the text. The following are not mutated:
+ * - comments, strings, types, imports, logging and error messages
+ * - code where the mutant is known to be equivalent, such as `<` versus `<=` when taking a minimum
+ * - code that is not expected to be tested: coverage-ignore comments, and platform or environment conditions
  */
 import type ts from 'typescript-classic';
 
@@ -11,30 +12,36 @@ export interface Mutant {
   readonly line: number;
   readonly start: number;
   readonly end: number;
-  /** Where the program must come for it to matter: coverage counts an operator to its right side, which may be skipped. */
+  /**
+   * The offset whose coverage shows whether the mutant is executed. It is the start of the whole expression, because coverage
+   * attributes an operator to its right operand, which may be skipped.
+   */
   readonly reachedAt: number;
-  /** The code that is not run when it is not reached. */
+  /** The first line of the enclosing expression or statement, shown if no test reaches it. */
   readonly within: string;
   readonly from: string;
   readonly to: string;
-  /** Behind `a test would not notice if`: `< were <=`. */
+  /** Completes the sentence "a test would not notice if", for example `< were <=`. */
   readonly says: string;
-  /** 1 a comparison, a condition or a bound: a test can nearly always tell. 2 a constant or a return: it may only save time. */
+  /**
+   * 1 for a comparison, condition or bound, which a test can nearly always detect. 2 for a constant or return, which may be only
+   * an optimisation.
+   */
   readonly rank: 1 | 2;
 }
 
 type Ts = typeof ts;
 
-/** A file with more lines is data, or would take all the time alone. */
+/** A larger file is probably data, or would use up the whole time limit. */
 const FILE_CHARS_MAX = 400_000;
 
 const LOGGING =
   /^(?:console|log|logger|debug|debuglog|trace|warn|warning|process\.emitWarning|assert)\b|\b(?:debug|trace|info|warn|emitWarning|deprecate\w*)$/i;
 const SURROUNDINGS =
   /\bprocess\.(?:platform|env|versions?|arch|stdout|stderr)\b|\bNODE_ENV\b|\bis(?:Windows|Win|Node\w*|Browser)\b|\bos\.platform\b/i;
-/** Kept for speed alone: leaving it out changes no result. */
+/** Names that suggest caching. Skipping a cache lookup changes only speed, not results. */
 const REMEMBERED = /cache|memo|seen|visited/i;
-/** `return done(err)` returns what nobody looks at. */
+/** Callback-like names. The value of `return done(err)` is normally unused. */
 const CALLBACK =
   /(?:^|\.)(?:cb|callback|done|next|resolve|reject|fn|emit|send|end|nextTick|queueMicrotask|setImmediate|setTimeout|destroy)$/i;
 const IGNORED = /(?:istanbul|c8|v8|node:coverage)\s+(ignore|disable|enable)(?:\s+(next|start|stop|else|if|file))?(?:\s+(\d+))?/g;
@@ -54,7 +61,7 @@ const SWAPS: Readonly<Record<string, string>> = {
   '-': '+',
 };
 
-/** Every mutant of a file, in order of place. Never throws; a file that does not parse has none. */
+/** Returns all mutants of a file in source order. Never throws. A file that does not parse has none. */
 export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
   if (text.length > FILE_CHARS_MAX) return [];
   const kind = /\.[cm]?tsx?$/.test(path)
@@ -114,7 +121,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     add(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 
-  /** Neither side may be text: a sum with a string is a message, and `-` in it is not a slip that anybody makes. */
+  /** Whether a `+` or `-` is numeric. Replacing `+` with `-` in a string concatenation is not a realistic mistake. */
   function isArithmetic(node: ts.BinaryExpression): boolean {
     const texts = (part: ts.Expression): boolean =>
       parser.isStringLiteralLike(part) ||
@@ -128,14 +135,14 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     let whole: ts.Node = node;
     while (parser.isBinaryExpression(whole.parent) && whole.parent.operatorToken.kind === K.PlusToken) whole = whole.parent;
     if (node.operatorToken.kind === K.MinusToken) return true;
-    // Without a number beside it, a sum of two names may as well be a text.
+    // A sum of two names could be a concatenation, so require an operand that looks numeric.
     const numeric = (part: ts.Expression): boolean =>
       parser.isNumericLiteral(part) ||
       /(?:length|size|count|index|idx|offset|pos|position|start|end|num|len|\bi|\bj|\bn)$/i.test(part.getText(source));
     return !texts(whole as ts.Expression) && (numeric(node.left) || numeric(node.right));
   }
 
-  /** One step past the end of a list or a text most often reads nothing and does nothing. */
+  /** Loop bounds are skipped, because one extra step past the end of a list or string usually has no effect. */
   function isLoopBound(node: ts.Node): boolean {
     let at = node;
     while (parser.isBinaryExpression(at.parent) || parser.isParenthesizedExpression(at.parent)) at = at.parent;
@@ -146,7 +153,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     );
   }
 
-  /** `a < b ? a : b`, `if (a < b) b = a`: equal operands give equal results. */
+  /** Detects a minimum or maximum, such as `a < b ? a : b` or `if (a < b) b = a`, where `<` and `<=` give the same result. */
   function isMinimum(node: ts.BinaryExpression, left: string, right: string): boolean {
     const { parent } = node;
     if (parser.isConditionalExpression(parent) && parent.condition === node) {
@@ -158,7 +165,10 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     return [`${left} = ${right}`, `${right} = ${left}`].includes(then);
   }
 
-  /** `if (n === 0) return` above: whether `n < 0` takes the equal or not is decided already. */
+  /**
+   * Whether an earlier test in the function, such as `if (n === 0) return`, already handles equality, making `n < 0` and `n <= 0`
+   * equivalent.
+   */
   function isDecided(node: ts.Node, left: string, right: string): boolean {
     let scope: ts.Node = node.parent;
     while (!parser.isFunctionLike(scope) && !parser.isSourceFile(scope)) scope = scope.parent;
@@ -180,7 +190,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
   function constant(node: ts.Node): void {
     const { parent } = node;
     const name = parser.isPropertyAssignment(parent) ? parent.name.getText(source) : '';
-    // Descriptors and prototypes' marks are seldom anybody's behaviour.
+    // Property descriptor flags and similar markers rarely affect tested behaviour.
     if (
       /^(?:enumerable|configurable|writable|__esModule|strict|recursive)$/.test(name) ||
       SURROUNDINGS.test(parent.getText(source).slice(0, 500))
@@ -200,7 +210,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     if (guard !== null && guard.elseStatement === undefined && isFollowed(guard)) {
       const condition = guard.expression.getText(source);
       if (REMEMBERED.test(condition) || REMEMBERED.test(value) || SURROUNDINGS.test(condition)) return;
-      // `if (Array.isArray(list)) return list`: a short cut, and the long way often ends at the same.
+      // A guard such as `if (Array.isArray(list)) return list` is a shortcut, and the remaining code often gives the same result.
       if (node.expression !== undefined && parser.isIdentifier(node.expression) && condition.includes(value)) return;
       add(node, ';', 'the early return were gone', 2);
       return;
@@ -216,13 +226,13 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     add(expression, 'undefined', `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`, 2);
   }
 
-  /** Something is left to do behind it, so that going on makes a difference. */
+  /** Whether statements follow the `if`, so that removing its early return makes a difference. */
   function isFollowed(statement: ts.IfStatement): boolean {
     const { parent } = statement;
     return (parser.isBlock(parent) || parser.isCaseOrDefaultClause(parent)) && parent.statements.at(-1) !== statement;
   }
 
-  /** A bound: `x.slice(1)`, `length < 3`. */
+  /** Mutates a one-digit index or length, as in `x.slice(1)` or `x.length === 3`. */
   function number(node: ts.NumericLiteral): void {
     const { parent } = node;
     if (!/^[0-9]$/.test(node.text) || node.getText(source) !== node.text) return;
@@ -241,7 +251,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     const start = node.getStart(source);
     const from = text.slice(start, node.getEnd());
     const { line } = source.getLineAndCharacterOfPosition(start);
-    // One line, so that one line of shell can show it.
+    // Keep only single-line mutants, so that a one-line shell command can reproduce each.
     if (from.includes('\n') || ignored(line)) return;
     found.push({
       path,
@@ -258,7 +268,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
   }
 }
 
-/** Lines (from 0) that the project's coverage comments leave out. */
+/** Returns a test of whether a 0-based line is excluded by the project's coverage comments. */
 function ignoredLines(text: string): (line: number) => boolean {
   const lines = text.split('\n');
   const out = new Set<number>();
@@ -275,7 +285,7 @@ function ignoredLines(text: string): (line: number) => boolean {
   return (line) => out.has(line);
 }
 
-/** `ignore next` covers a statement: until the indentation is back where it was. */
+/** Estimates the number of lines in the statement that `ignore next` covers, from its indentation. */
 function blockLength(lines: readonly string[], from: number): number {
   const depth = (line: string): number => line.length - line.trimStart().length;
   const base = depth(lines[from] ?? '');
@@ -297,7 +307,10 @@ export function applied(text: string, mutant: Mutant): string {
   return text.slice(0, mutant.start) + mutant.to + text.slice(mutant.end);
 }
 
-/** A sed script that makes the same change: the n-th time that the text stands in its line, as sed counts. Null when sed would miss it. */
+/**
+ * Returns a sed script that applies the mutant by replacing the n-th occurrence of its text in the line. Returns null if sed
+ * could not address that occurrence.
+ */
 export function sedOf(text: string, mutant: Mutant): string | null {
   const begin = text.lastIndexOf('\n', mutant.start - 1) + 1;
   const end = text.indexOf('\n', mutant.end);
