@@ -1,6 +1,7 @@
 /**
- * The probe behind `unwatched` and the detection power: how many small changes of meaning this repository's tests notice, and
- * which lines of its busiest files they do not watch. It changes files of its private checkout only, one at a time.
+ * The probe program of the `mutants` goal. It injects small faults ("mutants") to measure the mutation score, reported as
+ * `detection-power`. It also reports, as `unwatched` findings, lines in the most frequently changed files where no test detects a
+ * fault. It modifies only its private checkout, one file at a time.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,16 +15,16 @@ import { interval, sampleOf, seedOf } from './sample.ts';
 import { listingNote } from './listing-note.ts';
 import { type Fate, reachable, Trials } from './trial.ts';
 
-/** Enough for an interval that tells 70 % from 95 %. */
+/** Large enough for a confidence interval that distinguishes 70 % from 95 %. */
 const SAMPLE = 30;
 const SAMPLE_MIN = 10;
-/** What a maintainer reads at one sitting. */
+/** Keeps the list short enough to read in one go. */
 const FINDINGS_MAX = 10;
 const FINDINGS_PER_FILE = 4;
 const WATCHED_FILES = 5;
-/** Tries for those findings; most mutants are killed. */
+/** Mutants to try per rank when looking for those findings. Most mutants are killed. */
 const TRIES_MAX = 60;
-/** Files read for mutants: a larger repository is sampled by its first ones in the order of the tree. */
+/** In a larger repository, only the first files in tree order are mutated. */
 const SOURCES_MAX = 3000;
 
 const probe = openProbe();
@@ -31,13 +32,13 @@ const probe = openProbe();
 async function main({ question, note, left, read, baseline }: Probe): Promise<void> {
   const checks = question.checks.filter((check) => check.kind === 'tests');
   const green = checks.filter((check) => baseline(check)?.status === 'green');
-  // What the others leave through, the one that is red might have noticed: without it nothing can be said of a line.
+  // A failing test check might be the one that would detect a mutant, so all test checks must pass.
   const silent = checks.filter((check) => !green.includes(check)).map(({ name }) => name);
   if (green.length === 0 || silent.length > 0) {
     unmeasured(checks.length === 0 ? 'no check runs tests' : `${silent.join(', ')}: does not pass on the base commit`);
     return;
   }
-  // One unchanged run under coverage, and ten mutants that run a part of it each: less is not worth beginning.
+  // Do not start unless there is time for one unmodified run with coverage, plus ten mutants that each run part of the suite.
   const running = green.filter((check) => !seesTypesAlone(check));
   const known = running.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
   if (known * (running.every(reachable) ? 1.6 : 3) > left()) {
@@ -155,7 +156,10 @@ function power(fates: readonly Fate['fate'][], checks: readonly Check[], wholeMs
   });
 }
 
-/** A finding and its task; false when one line of shell cannot show it. */
+/**
+ * Reports an undetected mutant as a finding, with a task to write a test for it. Returns false if no one-line shell command can
+ * reproduce it.
+ */
 function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks: readonly Check[]): boolean {
   const script = sedOf(text, mutant);
   if (script === null) return false;
@@ -200,12 +204,12 @@ function short(code: string): string {
   return `\`${code.length > 80 ? `${code.slice(0, 79)}…` : code}\``;
 }
 
-/** `< were <=` -> `< is <=`. */
+/** Describes a mutant in the present tense: `< were <=` becomes `< is <=`. */
 function now(mutant: Mutant): string {
   return mutant.says.replace(' were ', ' is ');
 }
 
-/** The tests as a person starts them at a prompt, without what only measures coverage. */
+/** Returns the test command as a user would type it, without coverage wrappers. */
 function spelled(check: Check): string {
   const line = narrow(check, null) ?? check.command;
   return /^(?:\w+=\S*\s+)*(?:node|npm|pnpm|yarn|npx|sh|make|python3?|pytest)\b/.test(line)
@@ -213,7 +217,9 @@ function spelled(check: Check): string {
     : line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ');
 }
 
-/** The files changed most in the last 90 days, or the largest where nobody can tell. */
+/**
+ * Returns the files changed most often in the last 90 days, breaking ties by size, each with a sentence that explains the choice.
+ */
 async function busiest(
   { question, read }: Probe,
   sources: readonly string[],
@@ -235,7 +241,10 @@ async function busiest(
   return { files: ordered, why: new Map(ordered.map((path) => [path, told(path)])) };
 }
 
-/** One mutant a line, the files in turn: first what a test can nearly always tell, then what counts only when no test runs it. */
+/**
+ * Picks further mutants to try, one per line, alternating between files. Rank 1 comes first. Rank 2 is reported only if no test
+ * reaches it.
+ */
 function candidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
   const sampled = new Set(sample.map(({ path, line }) => `${path}:${line}`));
   const lines = new Map<string, Mutant>();

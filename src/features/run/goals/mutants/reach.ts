@@ -1,7 +1,7 @@
 /**
- * Which test files run which lines, from the coverage that V8 writes for each process: a line that no test runs needs no trial,
- * and a test file that never runs a line cannot notice a change of it. Coverage files are read and removed while the tests still
- * run, because those of a large suite together would fill a small disk.
+ * Determines which test files execute each mutant, from the coverage reports that V8 writes per process. A mutant that no test
+ * executes need not be tried, and only the test files that execute it can detect it. Reports are read and deleted while the tests
+ * are still running, because those of a large suite could fill a small disk.
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ interface Script {
   }[];
 }
 
-/** Larger reports come from processes that load half a package registry: they are passed over, and then nothing is exact. */
+/** Larger reports, from processes that load very many packages, are skipped. The result is then no longer `exact`. */
 const REPORT_BYTES_MAX = 64 * 1024 * 1024;
 const POLL_MS = 250;
 
@@ -23,12 +23,15 @@ export class Reach {
   readonly #directory: string;
   readonly #byUrl = new Map<string, Mutant[]>();
   readonly #tests: ReadonlyMap<string, string>;
-  /** Test files whose process holds no other test file. */
+  /** Test files that ran in a process of their own. */
   readonly #seen = new Set<string>();
   readonly #reached = new Map<Mutant, Set<string>>();
-  /** Reached in a process that is no test file's own: a child, or a runner that runs all in one. */
+  /**
+   * Mutants executed in a process that cannot be attributed to one test file: a child process, or a runner that runs all tests in
+   * one.
+   */
   readonly #elsewhere = new Set<Mutant>();
-  /** Changed files that any process loaded. */
+  /** Files with mutants that some process loaded. */
   readonly #loaded = new Set<string>();
   #reports = 0;
   #lost = false;
@@ -44,7 +47,7 @@ export class Reach {
     }
   }
 
-  /** Set in the tests' environment. */
+  /** Variables to add to the tests' environment. */
   get env(): Record<string, string> {
     return { NODE_V8_COVERAGE: this.#directory };
   }
@@ -63,22 +66,22 @@ export class Reach {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  /** True when every test file was seen in a process of its own: then what they do not reach is reached by nobody but children. */
+  /** True if no report was lost and every test file ran in its own process, so that only child processes remain unattributed. */
   get exact(): boolean {
     return !this.#lost && this.#tests.size > 0 && this.#seen.size === this.#tests.size;
   }
 
-  /** Test files that run it, and whether somebody else does too. */
+  /** Returns the test files that execute the mutant, and whether an unattributed process does too. */
   of(mutant: Mutant): { readonly tests: readonly string[]; readonly elsewhere: boolean } {
     return { tests: [...(this.#reached.get(mutant) ?? [])], elsewhere: this.#elsewhere.has(mutant) };
   }
 
-  /** True when the tests run Node and load some of the files as they are here, but never this one. */
+  /** True if the tests load some of the source files directly, but never this one. */
   ignores(path: string): boolean {
     return !this.#lost && this.#loaded.size > 0 && !this.#loaded.has(path);
   }
 
-  /** True when the tests run Node and load none of the files as they are here: what they run may be compiled from them. */
+  /** True if the tests run Node but load none of the source files directly. They may be running compiled output instead. */
   get isBlind(): boolean {
     return this.#reports > 0 && this.#loaded.size === 0;
   }
@@ -92,7 +95,7 @@ export class Reach {
         try {
           this.#take((JSON.parse(text) as { result: Script[] }).result);
         } catch {
-          if (!last) continue; // still being written
+          if (!last) continue; // the report is still being written
           this.#lost = true;
         }
       } else if (!last) continue;
@@ -116,7 +119,7 @@ export class Reach {
   }
 }
 
-/** The innermost range around a place says whether it ran. */
+/** Whether the code at `offset` was executed, according to the innermost coverage range around it. */
 function runs(script: Script, offset: number): boolean {
   let size = Infinity;
   let count = 0;

@@ -1,18 +1,21 @@
-/** Which mutants are tried, the same for the same tree, and how far the result of a sample may be off. */
+/**
+ * Deterministic sampling of mutants, so that the same tree always gets the same sample, and the confidence interval of the
+ * result.
+ */
 
-/** FNV-1a. */
+/** Hashes text to a random seed with FNV-1a. */
 export function seedOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return hash >>> 0;
 }
 
-/** `count` of `all` without repetition, in drawn order. */
+/** Draws `count` elements without replacement, in the order drawn. */
 export function sampleOf<T>(all: readonly T[], count: number, seed: number): T[] {
   const left = [...all];
   let state = seed;
   const random = (): number => {
-    // mulberry32
+    // The mulberry32 generator.
     state = (state + 0x6d2b79f5) | 0;
     let t = Math.imul(state ^ (state >>> 15), 1 | state);
     t = (t + Math.imul(t ^ (t >>> 7), 61 | t)) ^ t;
@@ -25,7 +28,7 @@ export function sampleOf<T>(all: readonly T[], count: number, seed: number): T[]
   return left.slice(0, count);
 }
 
-/** Wilson's 95 % interval for `hits` of `trials`. */
+/** Returns the 95 % Wilson score interval for `hits` out of `trials`. */
 export function interval(hits: number, trials: number): [number, number] {
   const z = 1.959964;
   const share = hits / trials;

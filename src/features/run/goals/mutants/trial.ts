@@ -1,7 +1,7 @@
 /**
- * Trying mutants: one at a time in each of a few copies of the checkout, first on the test files that see the line, then on what
- * else could. A mutant is killed when a run fails or does not end; the first failure ends the run. The file is put back after
- * each, whatever happens.
+ * Runs the tests against mutants. A few copies of the checkout ("lanes") each try one mutant at a time, first with the test files
+ * most likely to detect it and then with the rest. A mutant is killed if a test run fails or hangs, and a run stops at its first
+ * failure. The mutated file is always restored afterwards.
  */
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -16,32 +16,32 @@ import { applied, type Mutant } from './operators.ts';
 import { Reach } from './reach.ts';
 
 export type Fate =
-  /** A run failed or hung: the tests noticed. */
+  /** A test run failed or hung, so the tests detected the mutant. */
   | { readonly fate: 'killed' }
-  /** Every test that could notice passed; `ran` says how many files, null = the whole suite. */
+  /** Every test that could detect it passed. `ran` is the number of test files run, or null for the whole suite. */
   | { readonly fate: 'survived'; readonly ran: number | null }
-  /** No test runs the line. */
+  /** No test executes the line. */
   | { readonly fate: 'unreached' }
   | { readonly fate: 'undecided' };
 
-/** A test check that was green on the unchanged checkout, and what that run taught. */
+/** A test check that passed on the unmodified checkout, with the measurements from that run. */
 interface Suite {
   readonly check: Check;
   readonly tests: readonly string[];
   readonly reach: Reach | null;
-  /** ms of the whole unchanged suite. */
+  /** Duration of the whole suite on the unmodified checkout. */
   readonly wholeMs: number;
   readonly fileMs: ReadonlyMap<string, number>;
   readonly options: readonly string[];
-  /** How a failure looks in what it prints; null = only its exit tells. */
+  /** Matches a failure in the output, so that a run can stop early. Null if only the exit code is reliable. */
   readonly failure: RegExp | null;
 }
 
-/** More copies than this fight over one disk. */
+/** More copies than this would contend for the disk. */
 const LANES_MAX = 4;
-/** A copy of more files than this costs more than it saves. */
+/** Copying more files than this costs more time than the extra lane saves. */
 const COPIED_FILES_MAX = 20_000;
-/** Test files tried before the rest: most mutants die in the first. */
+/** The number of test files to run first. They kill most mutants. */
 const FIRST_FILES = 3;
 const GENERIC_FAILURE = /^[ \t]*(?:✖ |✘ |× |not ok \d(?!.*# (?:TODO|SKIP))|\d+\) )/m;
 export class Trials {
@@ -59,7 +59,7 @@ export class Trials {
     this.#temp = temp;
   }
 
-  /** Runs the unchanged checkout once. A string says why nothing can be tried. */
+  /** Runs the tests once on the unmodified checkout. Returns a message instead if mutants cannot be tried. */
   static async open(
     top: string,
     checks: readonly Check[],
@@ -93,7 +93,7 @@ export class Trials {
     return this.#lanes.length;
   }
 
-  /** Known without a trial: no test runs it. */
+  /** Whether coverage already shows that no test executes the mutant. */
   isUnreached(mutant: Mutant): boolean {
     return this.#suites.every((suite) => this.#stages(suite, mutant).length === 0);
   }
@@ -102,7 +102,10 @@ export class Trials {
     return this.#suites.reduce((sum, suite) => sum + suite.wholeMs, 0);
   }
 
-  /** Side by side, in order; `enough` is asked before each. What the time does not allow stays out of the answer. */
+  /**
+   * Tries the mutants in order across all lanes, and stops early once `enough` returns true. Mutants that run out of time are not
+   * reported.
+   */
   async all(
     mutants: readonly Mutant[],
     told: (mutant: Mutant, fate: Fate) => void,
@@ -147,7 +150,7 @@ export class Trials {
     return { fate: 'survived', ran };
   }
 
-  /** What is run, in order, until one fails; none = nobody runs the line. */
+  /** Returns the test runs to perform in order until one fails. Empty if no test executes the line. */
   #stages(suite: Suite, mutant: Mutant): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
     const { reach } = suite;
     const whole = { suite, files: null };
@@ -166,7 +169,9 @@ export class Trials {
     return [{ suite, files: nearest(seen, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
   }
 
-  /** A copy counts only when the unchanged tests pass in all lanes at once: they may share a port. */
+  /**
+   * Uses the copies as lanes only if the unmodified tests pass in all lanes at once. They might conflict, for example on a port.
+   */
   async #addLanes(copies: readonly string[]): Promise<void> {
     if (copies.length === 0) return;
     const lanes = [...this.#lanes, ...copies];
@@ -177,7 +182,10 @@ export class Trials {
   }
 }
 
-/** What a run should take, and when it hangs. A runner that does not say how long each file took is given their mean, twice. */
+/**
+ * Returns a run's expected duration and the timeout after which it counts as hung. If the runner reports no per-file times, each
+ * file is assumed to take twice the mean.
+ */
 function timesOf({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | null): { expected: number; bound: number } {
   if (files === null) return { expected: wholeMs, bound: 3 * wholeMs + 2000 };
   const silent = fileMs.size === 0;
@@ -187,14 +195,16 @@ function timesOf({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | n
   return { expected, bound: silent ? 3 * wholeMs : 3 * expected + 2000 };
 }
 
-/** Tests named after the file first, then the quick ones. */
+/** Orders the tests: those named after the mutated file first, then the fastest. */
 function nearest(tests: readonly string[], path: string, fileMs: ReadonlyMap<string, number>): string[] {
   const name = basename(path).replace(/\..*$/, '');
   const far = (test: string): number => (name !== 'index' && basename(test).includes(name) ? 0 : 1);
   return tests.toSorted((a, b) => far(a) - far(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0));
 }
 
-/** Whether its coverage says which test files run a line: the others compile what they run, so that places in it are none in the files. */
+/**
+ * Whether V8 coverage can be mapped to this check's source files. Other runners compile the code, so the offsets would not match.
+ */
 export function reachable(check: Check): boolean {
   const runner = runnerOf(check);
   return runner === null || runner === 'node' || runner === 'borp' || runner === 'tap' || seesTypesAlone(check);
@@ -259,7 +269,10 @@ async function run(
   return ended.ended === 'exit' && ended.code === 0 ? 'passed' : 'failed';
 }
 
-/** Copies of the checkout with the same installed packages; none where packages link back into the checkout. */
+/**
+ * Copies the checkout for extra lanes, sharing its installed packages. Makes no copies if packages link back into the checkout,
+ * as in a workspace.
+ */
 async function copyLanes(top: string, temp: string): Promise<string[]> {
   const wanted = Math.min(LANES_MAX, availableParallelism()) - 1;
   if (wanted < 1) return [];
@@ -286,7 +299,7 @@ async function copyLanes(top: string, temp: string): Promise<string[]> {
       lanes.push(lane);
     }
   } catch {
-    // one lane does the same, slower
+    // Continue with fewer lanes, which is only slower.
   }
   return lanes;
 }

@@ -1,6 +1,6 @@
 /**
- * A command as a child in a process group of its own: ended with everything that it started when its time is over, when its
- * output says that there is nothing more to learn, or when this program is ended itself. Output is kept within bounds.
+ * Runs a command for a goal's probe, agent or judge, in its own process group and with bounded output. The whole group is killed
+ * on timeout, when the caller has seen enough output, or when this program exits.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { delimiter, dirname, join } from 'node:path';
@@ -9,11 +9,11 @@ export interface RunChild {
   /** A shell line, or a program with its arguments. */
   readonly command: string | readonly string[];
   readonly cwd: string;
-  /** Top of the checkout: its node_modules/.bin comes first on PATH. */
+  /** The root of the checkout. The `node_modules/.bin` directories from `cwd` up to it are prepended to PATH. */
   readonly top: string;
   readonly timeoutMs: number;
   readonly env?: Readonly<Record<string, string>>;
-  /** True = enough is known: it is ended. Sees whole chunks of stdout. */
+  /** Called with each chunk of stdout. Return true to kill the command early. */
   readonly enough?: (chunk: string) => boolean;
 }
 
@@ -25,7 +25,7 @@ export interface ChildEnd {
   readonly ms: number;
 }
 
-/** What JSON reports of a linter over some thousand files come to. */
+/** Enough for a linter's JSON report on several thousand files. */
 const KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
 const alive = new Set<ChildProcess>();
@@ -64,14 +64,14 @@ export function runChild(options: RunChild): Promise<ChildEnd> {
       });
     const done = (code: number | null, why: ChildEnd['ended']): void => {
       clearTimeout(timer);
-      // What it left running in its group would disturb the next run.
+      // Kill leftover processes in the group, which would disturb the next run.
       killGroup(child);
       alive.delete(child);
       const text = (name: 'stdout' | 'stderr'): string => Buffer.concat(kept[name]).toString('utf8');
       resolve({ ended: ended ?? why, code, stdout: text('stdout'), stderr: text('stderr'), ms: performance.now() - began });
     };
     child.once('error', () => done(null, 'not-started'));
-    // A grandchild may hold the pipes open: a moment after the exit its words are no longer waited for.
+    // A grandchild may keep the pipes open, so stop reading shortly after the exit.
     child.once('exit', (code) => {
       const late = setTimeout(() => {
         child.stdout.destroy();
@@ -90,11 +90,11 @@ function killGroup(child: ChildProcess): void {
   try {
     process.kill(-child.pid, 'SIGKILL');
   } catch {
-    // nobody is left
+    // The group has already exited.
   }
 }
 
-/** The program's own surroundings, without what tells a test runner that it runs inside another one. */
+/** Returns this program's environment, without the variables that would make a test runner think it is nested in another. */
 function environment({ cwd, top, env }: RunChild): Record<string, string> {
   const passed: Record<string, string> = {};
   for (const [name, value] of Object.entries(process.env))

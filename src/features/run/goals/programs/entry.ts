@@ -1,11 +1,17 @@
-/** How a goal names its programs: entries that lie near it, started by node with the extension that the goal itself has. */
+/**
+ * Locates the programs that belong to a goal, such as its probe, agent and judge. Each is a script that Node runs, given by its
+ * path relative to the goal's module. It has the same extension as that module: `.ts` in source and `.js` when published.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The command line of the entry `name` (`./probe`). From source, `skein/checks` is found as source too. */
+/**
+ * Returns the command line that runs the script `name`, such as `./probe`. `moduleUrl` is the caller's `import.meta.url`. When
+ * running from source, the `skein-source` condition makes imports such as `skein/checks` resolve to source too.
+ */
 export function programArgv(moduleUrl: string, name: string): string[] {
   const file = moduleNear(moduleUrl, name);
   return [
@@ -15,7 +21,11 @@ export function programArgv(moduleUrl: string, name: string): string[] {
   ];
 }
 
-/** A module near the one that asks as a file that any Node can load: a test reporter runs under the repository's own, which may be old. */
+/**
+ * Returns the path of a plain JavaScript version of the module `name`. When running from source, it strips the types into a
+ * temporary file. A test reporter needs this, because it runs under the repository's Node, which may be too old to load
+ * TypeScript.
+ */
 export function plainModule(moduleUrl: string, name: string): string {
   const file = moduleNear(moduleUrl, name);
   if (!file.endsWith('.ts')) return file;

@@ -1,7 +1,7 @@
 /**
- * Files that a repository's own linter looks at: what it is told to ignore is not planned, edited or counted here either. ESLint
- * is asked itself; the ignore lists of the others are read by git, whose patterns theirs are. A linter that cannot be asked
- * ignores nothing.
+ * Filters out the files that a repository's linter is configured to ignore, so that goals do not plan, edit or count them. ESLint
+ * is queried through its API. The ignore lists of other linters use gitignore syntax and are evaluated by git. If a linter cannot
+ * be queried, it is assumed to ignore nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,10 @@ interface EslintModule {
   readonly ESLint: new (options: { cwd: string }) => { isPathIgnored(path: string): Promise<boolean> };
 }
 
-/** `directory` is where the linter is configured, '' = the top; paths are relative to the top. */
+/**
+ * Returns the `files` that no linter ignores. `directory` is where the linter is configured, or '' for the root. Paths are
+ * relative to the root.
+ */
 export async function notIgnored(workspace: string, directory: string, files: readonly string[]): Promise<string[]> {
   const at = join(workspace, directory);
   const patterns = [...ignoreFile(at), ...oxlint(at), ...biome(at)];
@@ -44,7 +47,7 @@ function oxlint(at: string): string[] {
   return strings((settings(at, ['.oxlintrc.json', '.oxlintrc.jsonc']) as { ignorePatterns?: unknown }).ignorePatterns);
 }
 
-/** Biome 2 lists what it takes, `!` before what it does not; Biome 1 had a list of its own. */
+/** Biome 2 lists exclusions in `files.includes` with a `!` prefix. Biome 1 has a separate `files.ignore` list. */
 function biome(at: string): string[] {
   const { files = {} } = settings(at, ['biome.json', 'biome.jsonc']) as { files?: { includes?: unknown; ignore?: unknown } };
   const not = strings(files.includes).flatMap((one) => (one.startsWith('!') ? [one.replace(/^!+/, '')] : []));
@@ -69,14 +72,14 @@ function settings(at: string, names: readonly string[]): object {
   }
 }
 
-/** The files that none of the patterns ignores. Their own language is git's, so git reads them. */
+/** Returns the files that match none of the gitignore-style patterns, using `git check-ignore`. */
 function matchless(workspace: string, directory: string, files: readonly string[], patterns: readonly string[]): string[] {
   const prefix = directory === '' ? '' : `${directory}/`;
   const temp = mkdtempSync(join(tmpdir(), 'ignored-'));
   try {
     const list = join(temp, 'patterns');
     writeFileSync(list, patterns.join('\n'));
-    // A repository of its own: what the other one ignores says nothing here.
+    // Use an empty temporary repository, so that the real repository's ignore rules do not apply.
     const asked = files.filter((path) => path.startsWith(prefix)).map((path) => path.slice(prefix.length));
     const env = { ...process.env, GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_NOSYSTEM: '1' };
     const options = { cwd: temp, env, encoding: 'utf8', timeout: TIME_MS, maxBuffer: OUTPUT_MAX } as const;

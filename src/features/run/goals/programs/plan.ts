@@ -1,4 +1,4 @@
-/** What most goals add to a run, as data. */
+/** Builders with defaults for the parts of a goal's plan: the probes that find work and the agents that do it. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { GoalPlan } from '../../goal-types.ts';
 
@@ -10,7 +10,7 @@ export function probeOf(
   return { argument: null, when: 'first', sandboxed: false, keeps: true, ...probe };
 }
 
-/** A program that needs no model, no money and no network. */
+/** Builds the spec of an agent that needs no model, money or network. */
 export function agentOf(agent: Pick<work.AgentSpec, 'name' | 'argv' | 'timeout' | 'only'>): work.AgentSpec {
   return { kind: 'shell', resume: [], usage: 'none', passEnv: [], attemptPrice: 0, network: false, ...agent };
 }

@@ -1,6 +1,6 @@
 /**
- * What every probe does: reads its question, prints what it finds as it finds it, and knows how long it may still take. It
- * decides nothing about what is worth finding.
+ * Shared support for probes, the programs with which a goal inspects a checkout. It reads the probe's input ("question"), prints
+ * findings, tasks and measurements as JSON lines as they are produced, and tracks the remaining time.
  */
 import { readFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -17,17 +17,17 @@ export interface Probe {
   readonly task: (task: Omit<work.TaskSpec, 'given' | 'goal'>) => void;
   readonly measure: (measure: work.Measure) => void;
   readonly note: (text: string) => void;
-  /** For whoever waits: how much of it is done. */
+  /** Reports progress for display. */
   readonly progress: (done: number, of: number) => void;
-  /** ms until it is ended. */
+  /** Milliseconds until the probe must finish. */
   readonly left: () => number;
-  /** Text of a file in the checkout; null when there is none. */
+  /** Reads a file in the checkout. Returns null if it does not exist. */
   readonly read: (path: string) => Promise<string | null>;
   /** The verdict of a check on the base tree. */
   readonly baseline: (check: Check) => work.CheckVerdict | null;
 }
 
-/** Time kept for the last words. */
+/** Time reserved for the final output before the deadline. */
 const RESERVE_MS = 1500;
 const TITLE_MAX = 300;
 
@@ -48,7 +48,7 @@ export function openProbe(): Probe {
   };
 }
 
-/** Synchronous: a line that was printed is out, whatever happens to this process next. */
+/** Writes synchronously, so that a printed line survives if the process is killed right afterwards. */
 function print(line: work.ProbeLine): void {
   let rest = Buffer.from(`${JSON.stringify(line)}\n`);
   while (rest.length > 0) {
@@ -56,24 +56,24 @@ function print(line: work.ProbeLine): void {
       rest = rest.subarray(writeSync(1, rest));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5); // a full pipe that does not block
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5); // the non-blocking pipe is full, so wait 5 ms
     }
   }
 }
 
-/** A task as a probe gives it, with what most tasks of a goal have in common. */
+/** Builds a task for a probe to report, filling in the defaults. */
 export function taskOf(
   task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'claims'> & Partial<Omit<work.TaskSpec, 'given' | 'goal'>>,
 ): Omit<work.TaskSpec, 'given' | 'goal'> {
   return { needs: [], checks: [], agent: null, estimate: 10_000, rivals: [], judge: [], mends: null, input: '', ...task };
 }
 
-/** A path as a claim that covers exactly it. */
+/** Escapes a path as a claim (a glob) that matches exactly that path. */
 export function claimOf(path: string): string {
   return path.replaceAll(/[\\*?[\]{}!]/g, '\\$&');
 }
 
-/** A shell line that may be typed at the top of the repository. */
+/** Wraps a shell command so that it runs in `directory` when typed at the repository root. */
 export function inDirectory(directory: string, line: string): string {
   return directory === '' ? line : `(cd ${shellWord(directory)} && ${line})`;
 }
@@ -82,7 +82,7 @@ export function seconds(ms: number): string {
   return ms < 950 ? `${Math.round(ms)} ms` : ms < 9950 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 1000)} s`;
 }
 
-/** `3 files`, `1 file`. */
+/** Formats a count with its noun: `3 files`, `1 file`. */
 export function counted(count: number, one: string, many: string = `${one}s`): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`;
 }

@@ -1,4 +1,4 @@
-/** Which files are a package's own code, as against its tests, examples, tools and settings. */
+/** Distinguishes a package's source code from its tests, examples, tools and configuration. */
 
 export const CODE: RegExp = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 
@@ -9,7 +9,7 @@ export function isSource(path: string): boolean {
   return CODE.test(path) && !BESIDE.test(path);
 }
 
-/** Programs that look at types: what runs differently they cannot see, and they never waver. */
+/** Tools that check only types. They cannot detect changes in runtime behaviour, and they are never flaky. */
 const TYPES_ALONE = /\b(?:tstyche|tsd|attw|tsc|vue-tsc|publint|tsgo)\b/;
 
 export function seesTypesAlone(check: { readonly command: string }): boolean {

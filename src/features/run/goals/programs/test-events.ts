@@ -1,15 +1,15 @@
 /**
- * A reporter for node's own test runner: one JSON line for each test as it ends, with its file, its place and its time, so that
- * a failure is known at once and equal names in two files stay apart.
+ * A reporter for Node's built-in test runner. It prints one JSON line as each test finishes, with its file, line and duration, so
+ * that failures are seen immediately and tests with the same name in different files can be told apart.
  */
 export interface TestEvent {
   readonly file: string;
   readonly line: number;
   readonly name: string;
   readonly ms: number;
-  /** 0 = not inside another test. */
+  /** 0 for a top-level test. */
   readonly nesting: number;
-  /** A test file, which the runner counts as a test around its tests. */
+  /** True for a whole test file, which the runner reports as a test that encloses the file's tests. */
   readonly whole: boolean;
   readonly state: 'pass' | 'fail' | 'skip';
 }
@@ -52,7 +52,7 @@ function isFile({ file = '', name = '' }: RunnerEvent['data']): boolean {
   return name === file || (/[/\\.]/.test(name) && file.endsWith(name));
 }
 
-/** The events in a run's output. */
+/** Parses the events in a test run's output. */
 export function readEvents(text: string): TestEvent[] {
   const found: TestEvent[] = [];
   for (const line of text.split('\n')) {
@@ -60,7 +60,7 @@ export function readEvents(text: string): TestEvent[] {
     try {
       found.push((JSON.parse(line) as { 'skein-test': TestEvent })['skein-test']);
     } catch {
-      // cut off in the middle
+      // Skip a truncated line.
     }
   }
   return found;

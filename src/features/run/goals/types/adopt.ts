@@ -1,6 +1,7 @@
 /**
- * Turns proposals into the largest set of types that may land: writes them, lets the compiler and the rules of truth object,
- * drops what they object to, and ends when nothing new is wrong anywhere in the program. An agent's whole conscience.
+ * Selects which proposed type annotations to keep in a file. It writes them all, drops those that cause new compiler errors or
+ * fail the validation rules in truth.ts, and repeats until the program has no new errors. All agents of the types goals go
+ * through this step.
  */
 import type { Compiler, Diagnosis, Item } from './compiler.ts';
 import { codeOffset, functionsOf } from './functions.ts';
@@ -16,7 +17,10 @@ export interface Adopted {
   readonly verdicts: number;
 }
 
-/** Enough to drop every proposal of a large file one by one is not worth the time: what still objects then is dropped at once. */
+/**
+ * Limits the compiler passes per file. Dropping proposals one by one is slow in a large file, so at the limit all remaining ones
+ * are dropped.
+ */
 const VERDICTS_MAX = 40;
 const SECOND_CHANCES = 12;
 
@@ -26,8 +30,8 @@ export interface Difference {
 }
 
 /**
- * What a change of types did to the errors of a program. An error that stays at its place in the code but now reads otherwise
- * is neither closed nor new: knowing more about a type often rewords what is said of it.
+ * Compares the errors before and after a type change. An error that stays at the same position with a different message counts as
+ * neither closed nor new, because a more precise type often changes the wording.
  */
 export function difference(before: Diagnosis, after: Diagnosis): Difference {
   const placeOf = ({ path, at }: Item): string => `${path} ${at}`;
@@ -50,7 +54,7 @@ export function difference(before: Diagnosis, after: Diagnosis): Difference {
     if (left > 0) were.set(placeOf(item), left - 1);
     else opened.push(item);
   }
-  // Where the code itself changed, places mean nothing: then names decide.
+  // If the code itself changed, positions are not comparable, so also match errors by their keys.
   if (opened.length > 0 && closed.length > 0) {
     const reopened = new Set(opened.filter(({ key }) => keysBefore.has(key)).map(({ key }) => key));
     return { closed: closed.filter((key) => !reopened.has(key)), opened: opened.filter(({ key }) => !reopened.has(key)) };
@@ -103,7 +107,7 @@ export function adopt(
     }
     kept = kept.filter((proposal) => !objections.has(proposal));
   }
-  // Some were dropped for the errors of others: each gets one more chance beside those that stayed.
+  // Some proposals may have been dropped for errors that others caused. Retry each one together with those that were kept.
   for (const proposal of collateral.slice(0, SECOND_CHANCES)) {
     if (late()) break;
     const { change } = look([...kept, proposal]);
@@ -119,7 +123,10 @@ export function adopt(
   compiler.try(path, null);
   return { text, kept: text === original ? [] : kept, closed: text === original ? [] : change.closed, dropped, verdicts };
 
-  /** Whose doing a new error is: the innermost function with new types around it; if none is around it, half of what is left. */
+  /**
+   * Attributes each new error to the innermost newly annotated function around it. If there is none, blames half of the
+   * proposals, as in a bisection.
+   */
   function culprits(set: readonly Proposal[], opened: readonly Item[]): Map<Proposal, string> {
     const found = new Map<Proposal, string>();
     const source = compiler.source(path);

@@ -1,6 +1,8 @@
 /**
- * What both agents of this goal do: read the task, ask for the types that may land, write the file. They say what they did and
- * claim nothing; a task in which nothing may land leaves the file as it is.
+ * The shared main function of the two agent programs of the types goals. `recorder` derives types from values recorded during the
+ * tests, and `infer` derives them from how the code uses each value. Both read their task, get the annotated text from the
+ * compiler service (client.ts), write the file and print a summary. The goal's judge decides whether the change may land. If no
+ * error can be fixed, the file is left unchanged.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,16 +10,18 @@ import type { Agent } from './answers.ts';
 import { ask } from './client.ts';
 import type { PackageScope } from './compiler.ts';
 
-/** What the probe gives a task of this goal: `TaskSpec.input`. */
+/** The task's `TaskSpec.input`, as written by the goal's probe. */
 export interface TaskInput {
   readonly file: string;
   readonly package: string;
   readonly mode: PackageScope['mode'];
-  /** Name of a file in the run's shared directory that lists the sources; too long for the task itself. */
+  /**
+   * The name of a file in the run's shared directory that lists the package's sources. The list is too long for the task itself.
+   */
   readonly sources: string;
-  /** Name of the recording there; null = there is none. */
+  /** The name of the file in the shared directory with the values recorded during the tests, or null if there is none. */
   readonly recording: string | null;
-  /** What the compiler says of the file, the first of it: for agents that read. */
+  /** The first compiler errors in the file, for model-based agents to read. */
   readonly errors: readonly string[];
 }
 
@@ -27,14 +31,17 @@ interface TaskFile {
   readonly shared: string | null;
 }
 
+/** The time limit for annotating one file. */
 const TIME_MS = 90_000;
 const REASONS_SHOWN = 8;
 
+/** Builds the compiler's scope for a task, reading the list of sources from the shared directory. */
 export function scopeOf(input: TaskInput, workspace: string, shared: string): PackageScope {
   const files = JSON.parse(readFileSync(join(shared, input.sources), 'utf8')) as string[];
   return { workspace, package: input.package, mode: input.mode, files };
 }
 
+/** Runs one agent on the task in `SKEIN_TASK_FILE`, with the current directory as its workspace. */
 export async function work(agent: Agent): Promise<void> {
   const task = JSON.parse(readFileSync(process.env['SKEIN_TASK_FILE']!, 'utf8')) as TaskFile;
   if (task.shared === null) throw new Error(`${task.id}: the probe's shared directory is missing`);

@@ -1,7 +1,8 @@
 /**
- * Writes types into a file the way its authors would have: JSDoc blocks in the file's indentation and line ends, existing
- * blocks extended instead of doubled, real annotations in TypeScript. Above a comment that directs a tool at the next line,
- * because such a comment must stay next to it. Knows nothing of whether a type is true.
+ * Writes proposed types into a source file in the file's own style. JavaScript gets JSDoc blocks with matching indentation and
+ * line endings, and existing blocks are extended rather than duplicated. TypeScript gets real annotations. A new block goes above
+ * any directive comment, such as `eslint-disable-next-line`, which must stay next to its line. This file does not check whether a
+ * type is correct.
  */
 import type classic from 'typescript-classic';
 import { functionsOf, parametersOf, type FunctionNode } from './functions.ts';
@@ -15,14 +16,14 @@ export interface ParameterType {
   readonly rest: boolean;
 }
 
-/** Types for one function, by its place in the file. */
+/** Types for one function. `place` is the function's index in the file. */
 export interface FunctionTypes {
   readonly kind: 'function';
   readonly place: number;
   readonly parameters: readonly ParameterType[];
 }
 
-/** A type for a declaration that is no function: the statement that starts at this many characters of text. */
+/** A type for a non-function declaration. `start` is the offset of its statement. */
 export interface StatementType {
   readonly kind: 'statement';
   readonly start: number;
@@ -40,7 +41,7 @@ interface Edit {
 const DIRECTIVE =
   /^(?:\/\*+|\/\/)\s*(?:eslint-disable|(?:c8|v8|istanbul) ignore|node:coverage|@ts-|prettier-ignore|biome-ignore|oxlint-disable|oxfmt-ignore|#__|@__|webpack|global |exported )/;
 
-/** The file with the types written in. A proposal that has no place to be written is left out. */
+/** Returns the text with the types written in. Proposals that have no suitable position are skipped. */
 export function withTypes(ts: TypeScript, path: string, text: string, proposals: readonly Proposal[]): string {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   const functions = functionsOf(ts, source);
@@ -60,7 +61,10 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
 
 export const isTyped = (path: string): boolean => /\.[cm]?tsx?$/.test(path);
 
-/** Whether a function stands where a JSDoc block above it counts and reads well. */
+/**
+ * Whether a function can be annotated: always in TypeScript, and in JavaScript if a JSDoc block can go above it and would add
+ * something.
+ */
 export function isWritable(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): boolean {
   if (isTyped(source.fileName)) return true;
   const told = toldByClass(ts, node);
@@ -83,7 +87,10 @@ function annotations(ts: TypeScript, source: classic.SourceFile, node: FunctionN
   return edits;
 }
 
-/** The statement or member whose JSDoc block speaks of the function; null = nowhere, or not at the start of a line. */
+/**
+ * Returns the statement or member that carries the function's JSDoc block, or null if there is none or it does not start its
+ * line.
+ */
 function hostOf(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): classic.Node | null {
   let host: classic.Node | null = null;
   const parent = node.parent;
@@ -145,7 +152,10 @@ function documentation(ts: TypeScript, source: classic.SourceFile, node: Functio
   return edits;
 }
 
-/** Parameters of a constructor that the comment above its class describes: the compiler does not read it there, but people do. */
+/**
+ * Returns the constructor parameters that the class's JSDoc already documents. The compiler ignores them there, but repeating
+ * them would be redundant for readers.
+ */
 function toldByClass(ts: TypeScript, node: FunctionNode): string[] {
   if (!ts.isConstructorDeclaration(node)) return [];
   return ts
@@ -192,14 +202,14 @@ function extended(
     const kept = words === '' ? [] : words.startsWith('@') ? [`${indent} * ${words}`] : [`${indent} * ${words}`, `${indent} *`];
     return { at: block.pos, end: block.end, text: ['/**', ...kept, added, `${indent} */`].join(eol) };
   }
-  // After the last @param that stands there; else before the first other tag; else at the end, set off by an empty line.
+  // Insert after the last existing `@param`, else before the first other tag, else at the end after a blank line.
   const first = block.tags?.[0];
   const lineStart = (at: number): number => text.lastIndexOf('\n', at - 1) + 1;
   if (after !== undefined) {
     const next = block.tags?.find((tag) => tag.pos > after.pos);
     const end = next === undefined ? lineStart(block.end - 1) : lineStart(next.pos);
     let at = end;
-    // Blank lines between the tag and what follows stay where they are.
+    // Insert before any blank lines that follow the tag.
     while (/^[ \t]*\*?[ \t]*\r?\n$/.test(text.slice(lineStart(at - 1), at))) at = lineStart(at - 1);
     return { at, end: at, text: `${added}${eol}` };
   }

@@ -1,6 +1,7 @@
 /**
- * The questions that the warm compiler answers, and their answers: the same whether a service is asked or the asker does the
- * work itself. Compilers are kept by package and options; diagnoses of trees that were seen before are remembered.
+ * The requests ("questions") that the compiler service of the types goals handles, and their implementation. The same code runs
+ * in the service (service.ts) and, as a fallback, in the client's own process. Compilers are cached by package and mode, and
+ * diagnostics by the content of the sources.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -22,9 +23,9 @@ export type Question =
       readonly scope: PackageScope;
       readonly agent: Agent;
       readonly file: string;
-      /** Absolute path of the recording; null = there is none. */
+      /** Absolute path of the values recorded during the tests, or null if there are none. */
       readonly recording: string | null;
-      /** ms since the epoch. */
+      /** In ms since the epoch. */
       readonly deadline: number;
     }
   | { readonly op: 'judge'; readonly scope: PackageScope; readonly base: string; readonly recording: string | null }
@@ -56,7 +57,7 @@ export interface Answers {
   readonly untrue: UntrueAnswer;
 }
 
-/** A compiler of a large package holds some 300 MB: two packages, each strict and under its own options. */
+/** A compiler for a large package uses about 300 MB. This allows two packages, each in both modes. */
 const COMPILERS_MAX = 4;
 const DIAGNOSES_MAX = 64;
 const NOT_RECORDED = 'the code changed since its values were recorded';
@@ -81,7 +82,7 @@ function compilerOf(scope: PackageScope): Compiler {
   return made;
 }
 
-/** Equal for two checkouts whose counted files are equal. */
+/** Returns a cache key that is equal for checkouts whose in-scope files are equal. */
 function stateOf(compiler: Compiler, scope: PackageScope): string {
   const hash = createHash('sha256').update(JSON.stringify([scope.package, scope.mode]));
   for (const path of scope.files) hash.update(`${path}\0${compiler.text(path)}\0`);
@@ -122,7 +123,7 @@ function answered(question: Question): Answers[Question['op']] {
 
 function annotate({ scope, agent, file, recording, deadline }: Extract<Question, { op: 'annotate' }>): AnnotateAnswer {
   const compiler = compilerOf(scope);
-  // The probe asks first, to see whether a task is worth it; the agent then asks the same of the same tree.
+  // Cache the result, because the probe makes this request to decide whether to create a task, and the agent then repeats it.
   const key = JSON.stringify([stateOf(compiler, scope), agent, file, recording]);
   const known = annotations.get(key);
   if (known !== undefined) return known;
@@ -180,7 +181,7 @@ function closes(compiler: Compiler, path: string, type: NewType, closedAt: Reado
   return closedAt.has(`${path} ${codeOffset(compiler.ts, source, start)}`);
 }
 
-/** Without this one type everything is as well as with it. */
+/** Whether removing this one annotation causes no new errors. */
 function isNeedless(compiler: Compiler, path: string, type: NewType, is: Diagnosis): boolean {
   const { ts } = compiler;
   const source = compiler.source(path)!;
@@ -204,7 +205,7 @@ function isNeedless(compiler: Compiler, path: string, type: NewType, is: Diagnos
   return difference(is, after).opened.length === 0;
 }
 
-/** Types that stand in the code today and that values seen in tests contradict. Only what is certain. */
+/** Finds existing annotations that values recorded during the tests contradict. Reports only definite contradictions. */
 function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): UntrueAnswer {
   const compiler = compilerOf(scope);
   const { ts } = compiler;
@@ -220,7 +221,7 @@ function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): Untr
     const functions = functionsOf(ts, source);
     for (const type of typesOf(ts, source).declared) {
       const slot = evidence.functions[type.place];
-      // A type put together from several tags reads otherwise to people than to the compiler: that is not certain.
+      // Skip types built from several JSDoc tags, and nullable ones. Authors may read them differently from the compiler.
       if (
         type.index < 0 ||
         ts.isJSDocTypeLiteral(type.node) ||

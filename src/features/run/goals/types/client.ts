@@ -1,12 +1,12 @@
 /**
- * Asks the warm compiler, or does the work here when there is none: the answer is the same, only slower. Nothing waits for a
- * service that does not answer: after a while the question is answered here.
+ * Sends a request to the long-running compiler service of the types goals (service.ts). If the service is missing, fails or times
+ * out, the request is handled in this process instead, with the same result but more slowly.
  */
 import { connect } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 import type { Answers, Question } from './answers.ts';
 
-/** The service answers one at a time; behind a few others a large package takes this long. Cold it takes some 20 s. */
+/** The service handles one request at a time, so one for a large package can queue this long. A cold compile takes about 20 s. */
 const ANSWER_MS_MAX = 60_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -35,7 +35,7 @@ function overSocket(path: string, question: Question): Promise<unknown> {
     socket.on('connect', () => socket.write(`${JSON.stringify(question)}\n`));
     socket.on('data', (chunk: Buffer) => {
       const [line] = framer.push(chunk);
-      // What it could not answer it may not have been allowed to read: here it may be.
+      // An error response falls back to this process, which may be able to read files that the service cannot.
       if (line !== undefined) end(line === null ? null : ((JSON.parse(line) as { ok?: unknown }).ok ?? null));
     });
   });

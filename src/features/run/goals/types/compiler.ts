@@ -1,8 +1,8 @@
 /**
- * One warm compiler for one package under one set of options. Whatever checkout it looks at is shown to the compiler under the
- * same virtual directory, so a second checkout that differs in one file costs one changed file. Uses the repository's own
- * TypeScript while that has a language service (below 7), else the classic one that comes with Skein, and says which.
- * Never writes, and never follows a path out of the checkout except into installed packages, which it takes for constant.
+ * An incremental TypeScript compiler for one package and one set of options. Every checkout is mapped to the same virtual
+ * directory, so switching to a checkout that differs in one file recompiles only that file. It uses the repository's own
+ * TypeScript if that is older than version 6 and has a language service, and otherwise the one bundled with Skein, and reports
+ * which. It never writes files. Installed packages and other files outside the checkout are assumed not to change.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
@@ -18,15 +18,15 @@ export type Mode = 'strict' | 'own';
 export interface PackageScope {
   /** Absolute path of the checkout. */
   readonly workspace: string;
-  /** Directory of the package in it; '' = top. */
+  /** The package's directory in the checkout, or '' for the root. */
   readonly package: string;
-  /** strict: `checkJs` and `strict` imposed on the given files. own: what the package's own tsconfig.json says. */
+  /** `strict` forces `checkJs` and `strict` on the given files. `own` uses the package's tsconfig.json as it is. */
   readonly mode: Mode;
   /** Hand-written sources, relative to the checkout. Only their diagnostics count. */
   readonly files: readonly string[];
 }
 
-/** One error that stands. `key` survives unrelated edits: it names the function around it and has no line number. */
+/** One compiler error. `key` is stable across unrelated edits, because it names the enclosing function and has no line number. */
 export interface Item {
   readonly key: string;
   readonly path: string;
@@ -34,7 +34,7 @@ export interface Item {
   readonly column: number;
   readonly code: number;
   readonly message: string;
-  /** Characters of code before it, comments and blanks left out. */
+  /** The number of code characters before the error, not counting comments, types and whitespace. */
   readonly at: number;
   /** Offset in the file's text. */
   readonly start: number;
@@ -50,9 +50,10 @@ export interface Coverage {
   readonly typed: number;
 }
 
-/** Where every checkout seems to lie. No real directory has this name. */
+/** The virtual directory that every checkout is mapped to. It does not exist on disk. */
 const BASE = '/.skein-checkout';
 
+/** Chooses the TypeScript installation for a package. `says` describes it for reports. */
 export function compilerFor(directory: string): { readonly ts: TypeScript; readonly says: string } {
   try {
     const own = createRequire(join(directory, 'package.json'));
@@ -62,7 +63,7 @@ export function compilerFor(directory: string): { readonly ts: TypeScript; reado
       if (typeof ts.createLanguageService === 'function') return { ts, says: `TypeScript ${version} of the repository` };
     }
   } catch {
-    // not installed there
+    // The repository has no TypeScript installed.
   }
   return { ts: classic, says: `TypeScript ${classic.version} that comes with Skein` };
 }
@@ -81,7 +82,7 @@ export class Compiler {
   #options: classic.CompilerOptions = {};
   #roots: readonly string[] = [];
   #files: readonly string[] = [];
-  /** Texts that stand in for the checkout's own: what an agent is trying out. */
+  /** In-memory file contents that override the checkout's, for trying out edits. */
   readonly #overlay = new Map<string, Known>();
   #known = new Map<string, Known>();
   readonly #constant = new Map<string, classic.IScriptSnapshot>();
@@ -98,7 +99,7 @@ export class Compiler {
     this.#service = ts.createLanguageService(this.#host(), ts.createDocumentRegistry());
   }
 
-  /** Turns to another checkout of the same package. Reads every source once; what did not change stays compiled. */
+  /** Switches to another checkout of the same package. Sources are read again, but unchanged ones are not recompiled. */
   open(scope: PackageScope): void {
     this.#overlay.clear();
     this.#known = new Map();
@@ -109,7 +110,7 @@ export class Compiler {
     this.#roots = parsed.roots;
   }
 
-  /** Tries a text for one file without writing it; null = the checkout's own again. */
+  /** Overrides a file's text in memory. Pass null to return to the checkout's text. */
   try(path: string, text: string | null): void {
     if (text === null) this.#overlay.delete(this.virtual(path));
     else this.#overlay.set(this.virtual(path), { version: hash(text), text });
@@ -141,12 +142,14 @@ export class Compiler {
     return `${BASE}/${path}`;
   }
 
-  /** The path in the checkout, or null for files of installed packages and the compiler's own. */
+  /**
+   * Converts a virtual path to a path in the checkout. Returns null for installed packages and the compiler's own library files.
+   */
   relative(path: string): string | null {
     return path.startsWith(`${BASE}/`) && !path.includes('/node_modules/') ? path.slice(BASE.length + 1) : null;
   }
 
-  /** Every error in the counted files, sorted by place. */
+  /** Returns every error in the in-scope files, by file and position. */
   diagnose(): Diagnosis {
     const items: Item[] = [];
     const { program } = this;
@@ -180,7 +183,7 @@ export class Compiler {
     return { compiler: this.says, items };
   }
 
-  /** Share of identifiers whose type is known: the other half of "fewer errors", which `any` would buy too. */
+  /** Counts the identifiers whose type is not `any`. This complements the error count, which adding `any` would also reduce. */
   coverage(): Coverage {
     const { ts, program } = this;
     const checker = program.getTypeChecker();
@@ -239,7 +242,8 @@ export class Compiler {
         composite: false,
         skipLibCheck: true,
       },
-      // The shipped declarations are read too, so that the code can be compared with them; their errors are not counted.
+      // Include the package's published declaration files, so that the code can be compared with them. Their errors are not
+      // counted.
       roots: [...counted, ...this.#shipped().filter((path) => !counted.includes(path))],
     };
   }
