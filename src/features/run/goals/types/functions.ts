@@ -1,6 +1,7 @@
 /**
- * Functions of a source file by their place: the n-th function that has a body. Comments and types do not move them, so a
- * recording made before an annotation still speaks of the same functions after it. `codeHash` says whether the code is the same.
+ * Identifies the functions of a source file by their "place", which is their index among the functions that have a body. Adding
+ * comments or types does not change it, so values recorded before a file was annotated still refer to the same functions.
+ * `codeHash` tells whether the code itself is unchanged.
  */
 import { createHash } from 'node:crypto';
 import type classic from 'typescript-classic';
@@ -15,7 +16,7 @@ export type FunctionNode =
   | classic.GetAccessorDeclaration
   | classic.SetAccessorDeclaration;
 
-/** Functions with bodies, in the order of their first characters. */
+/** Lists the functions that have a body, in source order. */
 export function functionsOf(ts: TypeScript, source: classic.SourceFile): FunctionNode[] {
   const found: FunctionNode[] = [];
   const visit = (node: classic.Node): void => {
@@ -39,12 +40,12 @@ export function isFunction(ts: TypeScript, node: classic.Node): node is Function
   );
 }
 
-/** Parameters that values are passed to; TypeScript's `this` is none. */
+/** Lists a function's parameters, excluding TypeScript's `this` parameter. */
 export function parametersOf(ts: TypeScript, node: FunctionNode): readonly classic.ParameterDeclaration[] {
   return node.parameters.filter(({ name }) => !(ts.isIdentifier(name) && name.text === 'this'));
 }
 
-/** Classes of a source file in the same manner. */
+/** Lists the classes of a source file, in source order. */
 export function classesOf(ts: TypeScript, source: classic.SourceFile): classic.ClassLikeDeclaration[] {
   const found: classic.ClassLikeDeclaration[] = [];
   const visit = (node: classic.Node): void => {
@@ -55,7 +56,7 @@ export function classesOf(ts: TypeScript, source: classic.SourceFile): classic.C
   return found;
 }
 
-/** Equal for two texts that differ in comments, types and blanks only. */
+/** Returns a hash that is equal for texts that differ only in comments, types and whitespace. */
 export function codeHash(ts: TypeScript, path: string, text: string): string {
   const { outputText } = ts.transpileModule(text, {
     fileName: path,
@@ -65,7 +66,10 @@ export function codeHash(ts: TypeScript, path: string, text: string): string {
   return createHash('sha256').update(outputText.replace(/\s+/g, ' ')).digest('hex').slice(0, 32);
 }
 
-/** What people call the innermost named function or class around a position: `Router.prototype.on`, `Node.split`; '' = none. */
+/**
+ * Returns a readable name of the innermost named function around a position, such as `Router.prototype.on` or `Node.split`, or ''
+ * if there is none.
+ */
 export function ownerName(ts: TypeScript, source: classic.SourceFile, position: number): string {
   let name = '';
   let within = '';
@@ -89,15 +93,15 @@ export function ownerName(ts: TypeScript, source: classic.SourceFile, position: 
 
 const offsets = new WeakMap<classic.SourceFile, Uint32Array>();
 
-/** How many characters of code stand before `position`: comments and blanks are not counted. */
+/** Counts the code characters before `position`, ignoring comments, types and whitespace. */
 export function codeOffset(ts: TypeScript, source: classic.SourceFile, position: number): number {
   let table = offsets.get(source);
   if (table === undefined) {
     table = new Uint32Array(source.text.length + 1).fill(1);
     const skip = (from: number, to: number): void => void table!.fill(0, from, to);
     const visit = (node: classic.Node): void => {
-      // Only tokens carry trivia of their own; a JSDoc node is trivia of the token after it. Types count as trivia, with what ties
-      // them to a name, so that a type that comes or goes moves nothing.
+      // Only tokens have trivia, and a JSDoc node is trivia of the next token. Types and their punctuation are skipped too, so
+      // that adding or removing an annotation does not shift any offset.
       const children = node.getChildren(source).filter((child) => !isDocumentation(ts, child));
       children.forEach((child, i) => {
         const next = children[i + 1];

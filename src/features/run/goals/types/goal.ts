@@ -1,18 +1,18 @@
 /**
- * The goal `types`: JavaScript packages take strict types that are true, and `type-errors`: what a repository's own compiler
- * options already complain about. Both are the same programs with other options.
+ * Defines two goals that share the same programs with different options. `types` adds verified JSDoc types to JavaScript packages
+ * under strict checking. `type-errors` fixes the errors that the repository's own compiler options report.
  */
 import { fileURLToPath } from 'node:url';
 import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 
 const entry = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
-/** Their programs by their names: two goals in one run need two of each, because an agent is of one goal. */
+/** Maps agent names to their programs for each mode. An agent belongs to one goal, so each goal needs its own names. */
 const AGENTS = {
   strict: { recorder: 'recorder-agent', infer: 'infer' },
   own: { 'recorder-own': 'recorder-agent', 'infer-own': 'infer' },
 } as const;
 
-/** Tests of a large package take over a minute, its compiler some seconds a file. */
+/** A large package's tests take over a minute, and compiling it takes a few seconds per file. */
 const PROBE_MS_MAX = 10 * 60_000;
 const AGENT_MS_MAX = 3 * 60_000;
 
@@ -31,7 +31,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
         timeout: PROBE_MS_MAX,
         when: 'first',
         sandboxed: false,
-        keeps: false, // its tasks need the recording of this run
+        keeps: false, // do not cache the result, since its tasks need this run's recording
       },
     ],
     agents: Object.entries(AGENTS[mode]).map(([agent, program]) => ({

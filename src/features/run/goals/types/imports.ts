@@ -1,4 +1,4 @@
-/** Which of a package's files import which, and an order in which a file comes after the files it imports. */
+/** Resolves the imports between a package's files, and orders the files so that each comes after those that it imports. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import classic from 'typescript-classic';
@@ -19,7 +19,10 @@ const ENDINGS = [
   '/index.mjs',
 ];
 
-/** Callees before callers. In a circle the first by name goes first: the same for everybody. */
+/**
+ * Sorts files so that imported files come before their importers. Cycles are broken by name order, so the result is
+ * deterministic.
+ */
 export function calleesFirst(workspace: string, files: readonly string[]): string[] {
   const known = new Set(files);
   const sorted = files.toSorted();
@@ -67,7 +70,7 @@ function importsOf(workspace: string, path: string, known: ReadonlySet<string>):
   return [...new Set(found)].toSorted();
 }
 
-/** As one file would name another in an import of a type: `./node`, `../types/index`. */
+/** Returns the specifier with which `from` would import a type from `to`, such as `./node` or `../types/index`. */
 export function relativeImport(from: string, to: string): string {
   const start = from.split('/').slice(0, -1);
   const end = to.split('/');

@@ -1,4 +1,7 @@
-/** The agent `infer`: types that follow from how the code uses a value, by the compiler's own quick fixes. */
+/**
+ * Entry point of the `infer` agent of the types goals. It adds types inferred from how the code uses each value, using the
+ * compiler's quick fixes.
+ */
 import { work } from './agent.ts';
 
 await work('infer');

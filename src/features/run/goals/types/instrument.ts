@@ -1,7 +1,7 @@
 /**
- * Rewrites one source so that every call of its functions is reported: arguments, `this` and result at their real place, line
- * numbers unchanged, directives still first, parameters untouched so that `length` and defaults stay what they were. The
- * reports go to the global `__skeinRecorder` that recorder-runtime.ts defines; the rewritten file loads it itself.
+ * Instruments a source file so that every function call reports its arguments, `this` and result. Line numbers are preserved,
+ * directives stay first, and parameter lists are untouched so that `length` and defaults do not change. The reports go to the
+ * global `__skeinRecorder`, defined in recorder-runtime.ts, which the instrumented file loads itself.
  */
 import type classic from 'typescript-classic';
 import { classesOf, functionsOf, isFunction, parametersOf, type FunctionNode } from './functions.ts';
@@ -14,10 +14,10 @@ export interface Instrumented {
 }
 
 export interface Placement {
-  /** Number of the first function and of the first class: the n-th of the file is reported as first + n. */
+  /** The id of the file's first function (and, below, its first class). The n-th one is reported as that id plus n. */
   readonly firstFunction: number;
   readonly firstClass: number;
-  /** Absolute path of the runtime. */
+  /** Absolute path of the recorder runtime. */
   readonly runtime: string;
   readonly module: boolean;
 }
@@ -49,7 +49,7 @@ export function instrument(ts: TypeScript, path: string, text: string, placement
               : '__skeinRecorder.unseen',
           )
           .join(',')}]`;
-    // Before super() there is no `this`; a constructor's own is of no interest anyway.
+    // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed anyway.
     const self = own && !ts.isConstructorDeclaration(node) ? 'this' : 'undefined';
     const target = ts.isFunctionDeclaration(node) || ts.isFunctionExpression(node) ? 'new.target' : 'undefined';
     const enter = `const ${name}=__skeinRecorder.enter(${number},${values},${self},${target});try{`;
@@ -75,7 +75,7 @@ export function instrument(ts: TypeScript, path: string, text: string, placement
     insert(open + 1, 0, `static{__skeinRecorder.owns(this,${placement.firstClass + index})}`);
   });
 
-  // At one place: what closes comes before what opens, inner closings before outer ones.
+  // At the same offset, closing text goes before opening text, and inner closings before outer ones.
   const sequence = edits.map((edit, index) => ({ ...edit, index }));
   sequence.sort(
     (a, b) => a.at - b.at || Math.sign(a.order) - Math.sign(b.order) || (a.order < 0 ? b.index - a.index : a.index - b.index),
@@ -113,7 +113,7 @@ function returnsOf(ts: TypeScript, body: classic.Block): classic.ReturnStatement
   return found;
 }
 
-/** A parameter or variable called `arguments` hides the real one. */
+/** Whether a parameter or variable named `arguments` shadows the built-in one. */
 function mentionsArgumentsBinding(ts: TypeScript, node: FunctionNode): boolean {
   let hidden = false;
   const visit = (inner: classic.Node): void => {

@@ -1,6 +1,7 @@
 /**
- * The judge of a candidate of this goal: which errors are gone in the whole program, and which of the new types must not land.
- * Reads the question from SKEIN_JUDGE_FILE, prints one JSON object.
+ * The judge program of the types goals, which evaluates a candidate change. It reports which compiler errors are gone from the
+ * whole program, and which new types or linter complaints are reasons to reject the change. It reads its input from
+ * SKEIN_JUDGE_FILE and prints one JSON object.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

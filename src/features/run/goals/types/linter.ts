@@ -1,6 +1,6 @@
 /**
- * What the repository's own linter and formatter say of a file, asked only where they are installed and configured. A tool that
- * cannot run here says nothing: it is no reason to refuse a change, and the run's checks ask it again.
+ * Runs the repository's linter and formatter on a file's text, if they are installed and configured. A tool that cannot run is
+ * ignored. That is no reason to reject a change, and the run's checks will run it again.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -13,7 +13,7 @@ const CONFIGURED: Readonly<Record<string, RegExp>> = {
   biome: /^biome\.jsonc?$/,
 };
 
-/** Complaints about `after` that were not made about `before`. */
+/** Returns the linter and formatter messages for `after` that `before` did not have. */
 export function complaints(workspace: string, directory: string, path: string, before: string, after: string): string[] {
   const found: string[] = [];
   for (const at of new Set([join(workspace, directory), workspace])) {

@@ -1,11 +1,11 @@
 /**
- * Errors under a repository's own options that the compiler itself knows one safe way to mend: a missing `override`, a type
- * imported as a value, an import that nothing uses. Each is tried alone and kept only if it closes errors and opens none.
+ * Applies the compiler's unambiguous quick fixes to errors under a repository's own options, such as a missing `override`, a type
+ * imported as a value or an unused import. Each fix is tried separately, and kept only if it removes errors without adding any.
  */
 import { difference } from './adopt.ts';
 import type { Compiler } from './compiler.ts';
 
-/** By the compiler's own names; left out is every fix that guesses (spelling, missing members, casts). */
+/** The compiler's names of the allowed fixes. Fixes that guess (spelling, missing members, casts) are excluded. */
 const SAFE = new Set([
   'fixOverrideModifier',
   'convertToTypeOnlyImport',

@@ -1,6 +1,6 @@
 /**
- * What a checkout holds: its packages, which files are sources and which are tests, how a package's unit tests are started
- * without its linters. Reads manifests and names only.
+ * Discovers a checkout's packages, their source and test files, and the commands that run their unit tests without linters. It
+ * reads only manifests and file names.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -13,7 +13,7 @@ export interface CheckLine {
 }
 
 export interface Package {
-  /** '' = top. */
+  /** '' for the repository root. */
   readonly directory: string;
   readonly name: string;
   readonly sources: readonly string[];
@@ -40,7 +40,9 @@ const NOT_SOURCE_FILE =
 const TEST =
   /(?:[.-](?:test|spec)\.[cm]?[jt]sx?$|(?:^|\/)(?:tests?|__tests__|specs?)\/.*\.[cm]?[jt]sx?$|(?:^|\/)test\.[cm]?js$)/i;
 
-/** Packages by the manifests among the tracked files, outermost last, so that a file belongs to the nearest. */
+/**
+ * Finds the packages by the tracked package.json files. They are ordered outermost last, so each file belongs to the nearest one.
+ */
 export function packagesOf(workspace: string, files: readonly string[]): Package[] {
   const directories = files
     .filter((path) => posix.basename(path) === 'package.json' && !NOT_SOURCE.test(path))
@@ -69,13 +71,13 @@ export function manifestOf(workspace: string, directory: string): Manifest {
   }
 }
 
-/** What only looks at the code: an instrumented copy would only make it complain. */
+/** Programs that are not unit test runners, such as linters and bundlers. They would only complain about instrumented code. */
 const LOOKERS =
   /^(?:eslint|standard|semistandard|neostandard|ts-standard|xo|biome|oxlint|oxfmt|prettier|dprint|tsc|tsd|tstyche|attw|publint|knip|echo|license-checker|snazzy|rimraf|rm|markdownlint\S*|commitlint|lockfile-lint|madge|size-limit|nsp|airtap|playwright|cypress|tsup|rollup|webpack|vite|esbuild|tap-mocha-reporter|codecov|snyk)$/;
 const SCRIPTS = ['test:unit', 'unit', 'test-unit', 'test:node', 'tests-only', 'test:ci', 'test'];
 const EXPANSION_DEPTH = 4;
 
-/** Shell lines that run the unit tests of a package and nothing else. `checks` are the lines the run already knows. */
+/** Returns the shell commands that run only a package's unit tests. `checks` are the run's known checks, which are preferred. */
 export function unitTestLines(workspace: string, directory: string, checks: readonly CheckLine[]): string[] {
   const scripts = manifestOf(workspace, directory).scripts ?? {};
   const given = checks
@@ -117,7 +119,7 @@ function expanded(line: string, scripts: Readonly<Record<string, string>>, depth
     });
 }
 
-/** Coverage slows the tests down and complains about instrumented code. */
+/** Removes coverage tools and flags, which slow the tests down and complain about instrumented code. */
 function withoutCoverage(line: string): string {
   const wrapped =
     /^((?:[A-Z_]+=\S+\s+)*)(?:npx\s+)?(?:c8|nyc|istanbul cover)\s+((?:-{1,2}[\w-]+(?:=\S+)?(?:\s+(?!node\b|tap\b|mocha\b|ava\b|jest\b|vitest\b|borp\b|-)[^-\s]\S*)?\s+)*)(.*)$/.exec(
@@ -134,7 +136,7 @@ export interface Entry {
   readonly types: string;
 }
 
-/** Files that users of a package import, each with the declaration file shipped for it. Paths are relative to the checkout. */
+/** Returns a package's entry points, each with its published declaration file. Paths are relative to the checkout. */
 export function entriesOf(manifest: Manifest, directory: string, exists: (path: string) => boolean): Entry[] {
   const entries: Entry[] = [];
   const place = (path: string): string => posix.join(directory, path);

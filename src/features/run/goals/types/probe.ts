@@ -1,7 +1,7 @@
 /**
- * Finds what there is to do about types: per package the errors, what the tests contradict, and one task for each file in which
- * an agent has something to propose, callees before callers. Reads SKEIN_PROBE_FILE, prints one JSON object a line. Never more
- * than its deadline allows: what it had no time for it says.
+ * The probe program of the types goals. For each package it reports the compiler errors and the annotations that the tests
+ * contradict. It creates one task per file that an agent can improve, imported files first. It reads SKEIN_PROBE_FILE and prints
+ * one JSON object per line. It stops at its deadline and reports what it skipped.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -19,14 +19,14 @@ import { record, type Recording } from './record.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { showCommand } from './show-command.ts';
 
-/** What of a probe's question is asked for here. */
+/** The fields of the probe's input that are used here. */
 interface ProbeQuestion {
   readonly argument: string | null;
   readonly workspace: string;
   readonly files: readonly string[];
   readonly checks: readonly CheckLine[];
   readonly shared: string;
-  /** ms since the epoch. */
+  /** In ms since the epoch. */
   readonly deadline: number;
 }
 
@@ -36,18 +36,18 @@ type ProbeLine =
   | { readonly measure: object }
   | { readonly note: string };
 
-/** More tasks than this no run gets through; the files with the most errors come first. */
+/** No run would finish more tasks than this. */
 const TASKS_MAX = 200;
 const UNTRUE_MAX = 20;
-/** The tests take this share of what time is left at most: the rest is for the compiler and the agents. */
+/** The largest share of the remaining time that the tests may use. The rest is for the compiler and the agents. */
 const RECORDING_SHARE = 0.5;
-/** Packages beyond this are a monorepo whose owner should say which one: `--goal types packages/x`. */
+/** In a larger monorepo, the user should select a package: `--goal "types packages/x"`. */
 const PACKAGES_MAX = 16;
 const PROPOSALS_MS = 30_000;
 const ERRORS_SHOWN = 40;
-const ERROR_LENGTH = 250; // a task's input ends at 16 KiB
+const ERROR_LENGTH = 250; // a task's input is limited to 16 KiB
 const SHOWN_MAX = 300;
-const TEST_FILES_MAX = 400; // a command line holds far more
+const TEST_FILES_MAX = 400; // well within the command line limit
 
 const { values: flags } = parseArgs({
   options: { mode: { type: 'string', default: 'strict' }, rivals: { type: 'string', multiple: true } },
@@ -126,7 +126,7 @@ function configOf({ directory }: Package): string | undefined {
   return ['tsconfig.json', 'jsconfig.json'].find((name) => existsSync(join(question.workspace, directory, name)));
 }
 
-/** Whether anything is installed for it, here or above; true where it declares nothing. */
+/** Whether the package or a parent directory has a `node_modules`. Also true if it declares no dependencies. */
 function areDependenciesThere({ directory }: Package): boolean {
   const at = directory === '' ? [] : directory.split('/');
   const above = Array.from({ length: at.length + 1 }, (_, i) => join(question.workspace, ...at.slice(0, i)));
@@ -180,13 +180,16 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
   }
 }
 
-/** A line a person can run; a list of many files is not one. */
+/** Returns a test command to show the user, or `npm test` if the real one is too long. */
 function testLine(commands: readonly string[]): string {
   const line = commands.at(-1) ?? 'npm test';
   return line.length > SHOWN_MAX ? 'npm test' : line;
 }
 
-/** Runs the recorder once; the recording's name in the shared directory, or null with a note that says why. */
+/**
+ * Runs the tests under the recorder. Returns the recording's file name in the shared directory, or reports why there is none and
+ * returns null.
+ */
 async function recorded(
   one: Package,
   files: readonly string[],
@@ -209,7 +212,7 @@ async function recorded(
     });
   let recording = await run(commands, budgetMs);
   if (seenIn(recording) === 0) {
-    // A runner that first builds or checks something may never come to the tests: Node's own needs nothing.
+    // A runner that builds or lints first may never reach the tests, so retry with Node's built-in runner.
     const direct = nodeTests(one);
     if (direct !== null) recording = await run([direct], budgetMs - (Date.now() - began));
   }
@@ -234,7 +237,7 @@ function seenIn(recording: Recording): number {
   return Object.values(recording.files).reduce((sum, { functions }) => sum + functions.filter((slot) => slot !== null).length, 0);
 }
 
-/** The package's tests for `node --test`, where they are written for it. */
+/** Returns a `node --test` command for the package's tests that use that runner, or null if there are none. */
 function nodeTests(one: Package): string | null {
   const tests = one.tests
     .filter(
@@ -279,7 +282,10 @@ async function task(
   });
 }
 
-/** Whether an agent without a model would get anywhere: a task that nobody can do is noise. Agents with one always may. */
+/**
+ * Whether a task for this file could succeed. The built-in agents are tried in advance, to avoid creating tasks that they cannot
+ * do. Any other agent is assumed to be able to.
+ */
 async function promising(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
   if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || left() < PROPOSALS_MS) return true;
   for (const agent of ['recorder', 'infer'] as const) {
@@ -297,7 +303,7 @@ async function promising(path: string, scope: PackageScope, recording: string | 
   return false;
 }
 
-/** It becomes the body of a commit: what was asked, and no list of what is wrong. That is in the task's input. */
+/** Returns the task text. It becomes the commit body, so it states only the request. The errors are in the task's input. */
 function text(path: string): string {
   const what =
     mode === 'strict'
@@ -306,7 +312,7 @@ function text(path: string): string {
   return `${what}\n\nEvery type is checked against the values that the tests pass at run time; any, object, Function and casts are rejected.`;
 }
 
-/** `types-lib-parse-url`; a second file of that name in another form gets a number. */
+/** Returns a unique task id such as `types-lib-parse-url`, adding a number if two paths give the same id. */
 function idOf(path: string): string {
   const bare = path
     .replace(/\.[cm]?[jt]sx?$/, '')

@@ -1,6 +1,7 @@
 /**
- * Where proposals come from: from the recording (`recorder`) or from how the code uses a value (`infer`, the compiler's own
- * quick fixes). Both propose whole functions only: a block that speaks of two parameters out of three is half a sentence.
+ * Proposes type annotations, either from values recorded during the tests (the `recorder` agent) or from usage through the
+ * compiler's quick fixes (the `infer` agent). A function gets a proposal only if all its untyped parameters can be typed, since a
+ * partial JSDoc block would be misleading.
  */
 import type classic from 'typescript-classic';
 import { isTyped, isWritable, type FunctionTypes, type ParameterType, type Proposal } from './annotate.ts';
@@ -12,11 +13,11 @@ import { written, type ClassName } from './shapes.ts';
 import { shippedTypes } from './shipped.ts';
 import { parameterShape, typesOf } from './truth.ts';
 
-/** Errors that say: this parameter has no type. */
+/** Error codes for a parameter with an implicit `any` type. */
 const UNTYPED_PARAMETER = new Set([7006, 7019, 7051]);
-/** Errors that say: this variable or member has no type of its own. */
+/** Error codes for a variable or member with an implicit `any` type. */
 const UNTYPED_VARIABLE = new Set([7034, 7008, 7005, 7018, 7022]);
-/** One value is a coincidence. */
+/** The fewest recorded values from which a type is inferred. Fewer could be a coincidence. */
 const VALUES_MIN = 3;
 
 interface Wanted {
@@ -26,7 +27,7 @@ interface Wanted {
   readonly untyped: readonly number[];
 }
 
-/** Functions of a file that the compiler asks types for and that have a place to write them. */
+/** Returns the functions that have implicit-`any` parameters and can be annotated. */
 function wanted(compiler: Compiler, path: string): Wanted[] {
   const { ts } = compiler;
   const source = compiler.source(path);
@@ -62,7 +63,7 @@ export function fromRecording(compiler: Compiler, path: string, recording: FileR
     const types: ParameterType[] = [];
     const parameters = parametersOf(ts, node);
     for (const index of untyped) {
-      // What the package promises its users says more than what its tests happen to pass.
+      // Prefer the package's published declarations to whatever the tests happen to pass.
       const promised = shipped.parameter(node, index)?.written(path) ?? null;
       if (promised !== null) {
         types.push({ index, ...promised, rest: false });
@@ -73,7 +74,8 @@ export function fromRecording(compiler: Compiler, path: string, recording: FileR
       const of = rest ? seen.a?.e : seen;
       if (of === undefined || of.n - (of.u ?? 0) < VALUES_MIN) break;
       const omitted = slot.calls - (slot.given[index]?.n ?? 0) > 0;
-      // Undefined at the end means optional; before a parameter that is always given it is a value like any other.
+      // `undefined` means optional only for trailing parameters. Before a parameter that is always passed, it is an ordinary
+      // value.
       const optional =
         !rest &&
         of.u !== undefined &&
@@ -91,7 +93,10 @@ export function fromRecording(compiler: Compiler, path: string, recording: FileR
   return out;
 }
 
-/** Classes that a person names without thinking. Streams and emitters are left out: which kind a test passes is chance. */
+/**
+ * Well-known classes that may be named in a type. Streams and emitters are excluded, because the subclass that a test passes is
+ * arbitrary.
+ */
 const FAMILIAR: Readonly<Record<string, string>> = {
   'global#Buffer': 'Buffer',
   'global#Date': 'Date',
@@ -116,7 +121,7 @@ function namesAt(compiler: Compiler, path: string, node: FunctionNode): ClassNam
     if (own === null) {
       const familiar = FAMILIAR[label];
       if (familiar === undefined) return null;
-      // A class of the package may have taken the name.
+      // A class in the package may shadow the name.
       const symbol = inScope(familiar);
       const shadowed = symbol?.declarations?.some((one) => compiler.relative(one.getSourceFile().fileName) !== null) ?? false;
       return shadowed ? null : familiar;
@@ -169,7 +174,7 @@ export function fromUsage(compiler: Compiler, path: string): Proposal[] {
   return [...out, ...variablesFromUsage(compiler, path)];
 }
 
-/** Variables and members whose type the compiler knows how to gather from what is put into them. */
+/** Proposes types for variables and members that the compiler can infer from the values assigned to them. */
 function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
   const { ts } = compiler;
   const source = compiler.source(path);
@@ -197,7 +202,7 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
   return out;
 }
 
-/** The file as the compiler's quick fix for a missing type would have it. */
+/** Returns the file's text after applying the compiler's "infer from usage" quick fix, or null if there is none. */
 function fixedText(compiler: Compiler, path: string, start: number, end: number, code: number): string | null {
   const { ts, service } = compiler;
   const fixes = service.getCodeFixesAtPosition(
@@ -217,7 +222,7 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
   return text;
 }
 
-/** Types that a person would write without a second look: words, arrays of words, a few of them joined. */
+/** Whether a type is simple enough to accept: a name, an array or collection of names, or a union of up to three. */
 function isPlain(type: string): boolean {
   return (
     type.length <= 60 &&
@@ -239,12 +244,12 @@ function tokenAt(ts: typeof classic, source: classic.SourceFile, start: number):
   return found;
 }
 
-/** The statement or class member that declares what a token names, where a type may be written above it. */
+/** Returns the statement or class member that declares the token, if a JSDoc type can be written above it. */
 function statementAt(ts: typeof classic, source: classic.SourceFile, token: classic.Node): classic.Node | null {
   for (let node: classic.Node = token; node !== source; node = node.parent) {
     if (ts.isPropertyDeclaration(node)) return node;
     if (ts.isVariableStatement(node)) return node.declarationList.declarations.length === 1 ? node : null;
-    // A member is declared where it is first assigned; a variable is not.
+    // An assignment can declare a member, but not a variable.
     if (ts.isExpressionStatement(node))
       return ts.isBinaryExpression(node.expression) && ts.isPropertyAccessExpression(node.expression.left) ? node : null;
     if (ts.isStatement(node) || ts.isFunctionLike(node)) return null;

@@ -1,7 +1,7 @@
 /**
- * The recorder: copies a checkout to a private directory, instruments the package's sources there, runs the package's own
- * tests and gathers what the functions were really given. The checkout itself is only read. A run that ends by its deadline
- * still gives what it saw, and says so.
+ * Records the values that a package's functions receive during its tests. It copies the checkout to a private directory,
+ * instruments the sources there and runs the tests, so the checkout itself is never modified. If the deadline is reached, it
+ * returns what was recorded so far, with a note.
  *
  *   node record.ts <checkout> [--package dir] [--command line]... [--deadline ms] [--out file] <source>...
  */
@@ -30,7 +30,7 @@ import { union, type Shape, type Slot } from './shapes.ts';
 
 export interface Recording {
   readonly commands: readonly string[];
-  /** Exit code of each command in the instrumented copy; null = stopped at the deadline. */
+  /** The exit code of each command in the instrumented copy, or null if it was stopped at the deadline. */
   readonly exits: readonly (number | null)[];
   readonly durationMs: number;
   readonly notes: readonly string[];
@@ -38,9 +38,9 @@ export interface Recording {
 }
 
 export interface FileRecording {
-  /** Of the code without comments and types: the recording is worth nothing for other code. */
+  /** A hash of the code without comments and types. The recording is valid only for code with the same hash. */
   readonly code: string;
-  /** By place of the function in the file; null = never called to a good end. */
+  /** Indexed by the function's order in the file. Null if no call completed without throwing. */
   readonly functions: readonly (Slot | null)[];
 }
 
@@ -52,9 +52,9 @@ export interface RecordRequest {
   readonly deadlineMs: number;
 }
 
-/** One process writes one; a test suite that starts more than this many is not read to the end. */
+/** Each test process writes one file. Files beyond this limit are ignored. */
 const PARTS_MAX = 4096;
-const STAND_STILL_MS = 2_000; // after a polite signal, before the other one
+const STAND_STILL_MS = 2_000; // between SIGTERM and SIGKILL
 
 export async function record(request: RecordRequest): Promise<Recording> {
   const started = Date.now();
@@ -130,7 +130,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   return { commands: request.commands, exits, durationMs: Date.now() - started, notes, files: out };
 }
 
-/** Class labels carry numbers of this one run; their names for others are file and place. */
+/** Replaces class labels, whose numeric ids are specific to this run, with stable ones made of the file and index. */
 function rename(text: string, owners: ReadonlyMap<string, string>): string {
   return text.replace(/own#[fc]\d+/g, (label) => owners.get(label) ?? label);
 }
@@ -149,7 +149,7 @@ function joined(slots: readonly Slot[]): Slot | null {
   };
 }
 
-/** Everything but history; installed packages are linked to where they really lie. */
+/** Copies everything except `.git`. Each `node_modules` becomes a link to its real location. */
 function copyCheckout(from: string, to: string): void {
   cpSync(from, to, {
     recursive: true,
@@ -176,14 +176,14 @@ function isModule(root: string, path: string, source: { readonly statements: rea
   return false;
 }
 
-/** The exit code, or null when the deadline stopped it. Its output is of no interest. */
+/** Runs a shell command and discards its output. Returns the exit code, or null if the deadline stopped it. */
 function run(line: string, cwd: string, deadlineMs: number): Promise<number | null> {
   return new Promise((resolve) => {
     const bins: string[] = [];
     for (let at = cwd; at !== dirname(at); at = dirname(at)) bins.push(join(at, 'node_modules', '.bin'));
     const child = spawn('sh', ['-c', line], {
       cwd,
-      detached: true, // a group of its own, so that what the tests leave behind ends with it
+      detached: true, // a separate process group, so that leftover test processes can be killed with it
       stdio: 'ignore',
       env: { ...process.env, PATH: [...bins, process.env['PATH'] ?? ''].join(delimiter) },
     });
@@ -191,7 +191,7 @@ function run(line: string, cwd: string, deadlineMs: number): Promise<number | nu
       try {
         process.kill(-child.pid!, signal);
       } catch {
-        // it is gone already
+        // The group has already exited.
       }
     };
     let late = false;

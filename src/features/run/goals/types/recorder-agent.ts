@@ -1,4 +1,7 @@
-/** The agent `recorder`: types of the values that the package's own tests really passed. */
+/**
+ * Entry point of the `recorder` agent of the types goals. It adds types derived from the values that the package's tests actually
+ * passed.
+ */
 import { work } from './agent.ts';
 
 await work('recorder');

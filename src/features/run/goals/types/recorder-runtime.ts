@@ -1,13 +1,18 @@
 /**
- * Runs inside the package's own tests and notes the shapes of what its functions are given and give back. It reads own data
- * properties only: never a getter, never through a proxy, and keeps no object. What a call that threw had been given is
- * forgotten. Takes what it needs from the language at load time, before a test can replace it. The function is written to a
- * file as it stands, for any Node and any test runner to load: it may name nothing outside itself.
+ * The runtime that instrumented code loads during a package's tests. It records the shapes of the values that functions receive
+ * and return.
+ *
+ * To avoid affecting the tests, it reads only own data properties, never triggers a getter or proxy, and retains no recorded
+ * values. It captures the built-ins that it needs at load time, before a test can replace them. The arguments of calls that throw
+ * are discarded.
+ *
+ * `recorderRuntime` is serialized to a file with `toString()`, so that any Node version and test runner can load it. It must not
+ * refer to anything outside its own body.
  */
 
 type Constructor = Function;
 
-/** A shape under construction, as shapes.ts reads it. */
+/** A mutable form of `Shape`. shapes.ts documents the one-letter fields, each of which counts the values of one kind. */
 interface Seen {
   n: number;
   u?: number;
@@ -66,17 +71,18 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!.value as Constructor;
   const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!.value as Constructor;
 
-  const DEPTH = 3; // a maintainer writes no deeper type by hand
+  const DEPTH = 3; // deeper types are not written by hand
   const PROPERTIES = 24;
   const ELEMENTS = 64;
-  const LITERALS = 8; // more different ones are no closed set
+  const LITERALS = 8; // more distinct values are not treated as a union of literals
   const LITERAL_LENGTH = 40;
   const ARGUMENTS = 16;
   const CHAIN = 12;
-  const CALLS_IN_FULL = 500; // after that every 32nd call is described in depth; of the others the kinds are noted
-  const PENDING = 128; // promises whose end is awaited
-  const REST_MS = 10; // a runner may end its worker by a signal right after the last test: soon after a call all is written
-  const FLUSH_NS_MIN = 2_000_000n; // and while calls go on, as often as costs a tenth of the time
+  const CALLS_IN_FULL = 500; // after this many, only every 32nd call is described in depth and the others shallowly
+  const PENDING = 128; // the most unsettled promises that are tracked
+  const REST_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
+  // During continuous calls, flush at most this often and spend at most a tenth of the time on it.
+  const FLUSH_NS_MIN = 2_000_000n;
   const FLUSH_COST = 10n;
 
   // ---- classes by identity ------------------------------------------------------------------------------------------
@@ -87,7 +93,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     const value: unknown = getOwnPropertyDescriptor(globalThis, name)?.value;
     if (typeof value === 'function') known.set(value, `global#${name}`);
   }
-  // Node's own are looked up when one of that name is met: loading all of them would cost every test process 80 ms.
+  // Node's built-in classes by module. A module is loaded only when a class of that name is seen, because loading all of them
+  // would add 80 ms to every test process.
   const homes: Record<string, string> = {
     http: 'Agent ClientRequest IncomingMessage OutgoingMessage Server ServerResponse',
     https: 'Agent Server',
@@ -126,7 +133,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return found;
   }
 
-  /** Labels from the object's class up; null where a proxy stands in the way. Empty for plain objects. */
+  /**
+   * Returns the class labels along an object's prototype chain. Empty for a plain object, and null if the chain contains a proxy.
+   */
   function chainOf(value: object): string[] | null {
     const labels: string[] = [];
     let proto = getPrototypeOf(value) as object | null;
@@ -136,7 +145,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       const name = typeof written === 'function' && !isProxy(written) ? label(written) : 'other#';
       const up = getPrototypeOf(proto) as object | null;
       if (up === null) {
-        // The top: Object.prototype of this or another realm is what every object has.
+        // Omit the root of the chain if it is `Object.prototype`, of this or another realm.
         if (proto !== plainPrototype && !name.endsWith('#Object')) labels.push('other#');
         break;
       }
@@ -279,7 +288,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return slot;
   }
 
-  /** A word for a value of a kind that was seen here before and of which nothing more is to be known; else null. */
+  /**
+   * Fast path for a primitive whose kind was already seen here and that adds no new information. Returns a one-letter code for
+   * it, or else null.
+   */
   function kindOf(value: unknown, seen: Seen | undefined): string | null {
     if (seen === undefined) return null;
     if (typeof value === 'string') return seen.s?.v === null ? 's' : null;
@@ -316,7 +328,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (result !== null) merge(slot.result, result);
   }
 
-  /** Ends the calls whose promise has settled, without touching the promise: a handler would hide an unhandled rejection. */
+  /**
+   * Completes the calls whose promise has settled. It uses `inspect`, because attaching a handler would hide an unhandled
+   * rejection.
+   */
   function review(last: boolean): void {
     for (let i = pending.length - 1; i >= 0; i--) {
       const { call, promise } = pending[i]!;
@@ -331,14 +346,14 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       });
       if (text.includes('<pending>')) {
         if (!last && pending.length < PENDING) continue;
-        call.failed = true; // how it would have ended is not known: no evidence
+        call.failed = true; // the outcome is unknown, so do not count the call
       } else if (text.includes('<rejected>')) call.failed = true;
       pending.splice(i, 1);
       settle(call);
     }
   }
 
-  /** Writes what was seen as soon as the calls rest. */
+  /** Schedules a flush shortly after the current calls. */
   function soon(): void {
     if (waiting) return;
     waiting = true;
@@ -350,11 +365,11 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       }, undefined);
     };
     const timer: unknown = later(rest, REST_MS);
-    // A browser's timer is a number, and keeps nothing alive.
+    // In a browser-like environment the timer is a number, and does not keep the process alive.
     if (typeof timer === 'object' && timer !== null) (timer as NodeJS.Timeout).unref();
   }
 
-  /** Whatever goes wrong in here is no business of the tests. */
+  /** Runs recorder code without re-entrancy, and swallows its errors so that they cannot affect the tests. */
   function guarded<T>(work: () => T, otherwise: T): T {
     if (busy) return otherwise;
     busy = true;
@@ -369,13 +384,13 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
 
   const recorder = {
     unseen,
-    /** A class of the package, from its own body. */
+    /** Registers a class of the package. Called from a static block in the class body. */
     owns(constructor: object, id: number): void {
       if (!owned.has(constructor)) owned.set(constructor, `own#c${id}`);
     },
     enter(id: number, values: ArrayLike<unknown>, self: unknown, target: object | undefined): Call | null {
       return guarded(() => {
-        // Only the function itself, not a class that extends it, is what `new` runs here first.
+        // Register a constructor function on its first `new` call. A subclass passed as `new.target` is not registered here.
         if (target !== undefined && !owned.has(target) && !isClass(target)) owned.set(target, `own#f${id}`);
         const slot = slotOf(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
