@@ -1,37 +1,52 @@
 /**
- * What was seen while tests ran, and what that says about types. A shape is the union of everything seen at one place, as
- * recorder-runtime.ts writes it. `accepts` asks whether a type holds every seen value: it answers `unknown` rather than guess.
- * `written` gives the type a person would write for a shape, or null where a person would not write one from that evidence.
+ * Relates the values recorded during a package's tests to static types. A "shape" summarises all values seen at one position,
+ * such as a parameter, in the format that recorder-runtime.ts writes. `accepts` tests whether a type admits every recorded value,
+ * and returns `unknown` rather than guessing. `shapeToType` derives a simple type from a shape, or null if the evidence does not
+ * justify one.
  */
 import type classic from 'typescript-classic';
 
 type TypeScript = typeof classic;
 
 export interface Shape {
-  /** How many values. */
+  /** The total number of values. The other fields count the values of each kind. */
   readonly n: number;
+  /** `undefined` values. */
   readonly u?: number;
+  /** `null` values. */
   readonly l?: number;
+  /** `true` and `false` values. */
   readonly b?: readonly [number, number];
+  /** Strings. `v` lists the distinct values, or is null if they were too many or too long. */
   readonly s?: { readonly n: number; readonly v: readonly string[] | null };
+  /** Numbers, with `v` as for strings. A null element stands for a non-finite number. */
   readonly d?: { readonly n: number; readonly v: readonly (number | null)[] | null };
+  /** Bigints. */
   readonly i?: number;
+  /** Symbols. */
   readonly y?: number;
+  /** Functions, of which `k` are classes. */
   readonly f?: { readonly n: number; readonly k: number };
+  /** Arrays. `e` is the shape of their elements, and `m` counts arrays that were only partly recorded. */
   readonly a?: { readonly n: number; readonly e: Shape; readonly m: number };
+  /** Plain objects. */
   readonly o?: Members & { readonly n: number };
-  /** By chain of class labels, nearest first, joined with ` < `. */
+  /** Class instances, keyed by their chain of class labels, most derived first and joined with ` < `. */
   readonly c?: Readonly<Record<string, Members & { readonly n: number }>>;
-  /** Values that could not be looked into: proxies, getters, what lay too deep. */
+  /** Values that could not be inspected: proxies, getters and values nested too deeply. */
   readonly x?: number;
 }
 
 export interface Members {
+  /** The shape of each property. */
   readonly p: Readonly<Record<string, Shape>>;
-  /** More than zero: there were more than these. */
+  /** Greater than zero if some properties were not recorded. */
   readonly m?: number;
 }
 
+/**
+ * What was recorded for one function: completed and failed calls, and the shapes of its arguments (`given`), `this` and result.
+ */
 export interface Slot {
   readonly calls: number;
   readonly threw: number;
@@ -43,11 +58,11 @@ export interface Slot {
 export type Answer = 'yes' | 'no' | 'unknown';
 export interface Judgement {
   readonly answer: Answer;
-  /** What gave it away: `number`, `.name undefined`. */
+  /** The offending value, such as `a number` or `.name undefined`. */
   readonly because: string;
 }
 
-/** Decides whether a class label of the recording means the class that the type names. */
+/** Whether a class label in the recording refers to the class of `type`. */
 export type SameClass = (label: string, type: classic.Type) => boolean;
 
 const YES: Judgement = { answer: 'yes', because: '' };
@@ -57,8 +72,8 @@ const worse = (a: Judgement, b: Judgement): Judgement =>
   a.answer === 'no' || (a.answer === 'unknown' && b.answer !== 'no') ? a : b;
 
 /**
- * The part of a shape that is no object: what a type says of it is beyond doubt. Without `strictNullChecks` every type holds
- * null and undefined, so they are left out.
+ * Keeps only the primitive values of a shape, for which a mismatch with a type is certain. Without `strictNullChecks` every type
+ * admits null and undefined, so they are dropped too.
  */
 export function primitivesOf({ n, u, l, b, s, d, i, y }: Shape, strictNullChecks: boolean): Shape {
   const kinds = { ...(strictNullChecks && { u, l }), b, s, d, i, y };
@@ -93,7 +108,7 @@ export function accepts(
     let best: Judgement | null = null;
     for (const member of members) {
       const judgement = ask(member);
-      // Of several reasons the one that says more than the kind of value is the one that helps.
+      // Among equal verdicts, prefer a specific reason to the generic one.
       if (best === null || (best.answer === judgement.answer && best.because === otherwise)) best = judgement;
       else best = better(judgement, best);
     }
@@ -196,7 +211,7 @@ export function accepts(
   return all;
 }
 
-/** An anonymous type or an interface, which a class may satisfy without naming it. */
+/** Whether a type is an interface or anonymous, so that a class may satisfy it structurally. */
 function isStructural(ts: TypeScript, type: classic.Type): boolean {
   const symbol = type.symbol as classic.Symbol | undefined;
   if (symbol === undefined) return true;
@@ -205,12 +220,12 @@ function isStructural(ts: TypeScript, type: classic.Type): boolean {
 
 const quoted = (text: string): string => (text === 'a string' ? text : JSON.stringify(text));
 
-// ---- the type a person would write ----------------------------------------------------------------------------------
+// ---- deriving a type from a shape -------------------------------------------------------------------------------------
 
-/** The name by which a class can be written at a place, or null. */
+/** Returns the name under which a recorded class can be referenced in the current scope, or null. */
 export type ClassName = (label: string) => string | null;
 
-/** More members are a list of what tests happened to pass, not a type. */
+/** A larger union would only list what the tests happened to pass. */
 const MEMBERS_MAX = 2;
 
 export function written(shape: Shape, nameOf: ClassName, depth = 0): string | null {
@@ -231,14 +246,14 @@ export function written(shape: Shape, nameOf: ClassName, depth = 0): string | nu
     if (names === null) return null;
     members.push(names);
   }
-  // Yes-or-no beside something else is an option with two ways to say it: a person must decide what it means.
+  // A boolean mixed with another type suggests an option with two forms, whose type a person should decide.
   if (members.length === 0 || members.length > MEMBERS_MAX || (members.length > 1 && shape.b !== undefined)) return null;
   if (shape.l !== undefined) members.push('null');
   if (shape.u !== undefined) members.push('undefined');
   return members.join(' | ');
 }
 
-/** The nearest class that all of them are, if it has a name here. */
+/** Returns the name of the nearest common base class, if it can be referenced here. */
 function classes(chains: NonNullable<Shape['c']>, nameOf: ClassName, depth: number): string | null {
   const lists = Object.keys(chains).map((chain) => chain.split(' < '));
   const common = lists[0]!.find((label) => !label.startsWith('other#') && lists.every((list) => list.includes(label)));
@@ -253,7 +268,7 @@ function classes(chains: NonNullable<Shape['c']>, nameOf: ClassName, depth: numb
   return name === 'Map' ? `Map<${key}, ${value}>` : `Set<${value}>`;
 }
 
-/** Joins what was seen at several places. */
+/** Merges several shapes into one. */
 export function union(shapes: readonly Shape[]): Shape {
   const out: Record<string, unknown> & { n: number } = { n: 0 };
   const sum = (a: unknown, b: number): number => ((a as number | undefined) ?? 0) + b;

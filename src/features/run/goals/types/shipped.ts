@@ -1,6 +1,7 @@
 /**
- * What the package's own declaration files say about functions that it exports: by name from the entry's types, methods of an
- * exported class by the result of its constructor. Overloads are joined: a parameter may be what any of them allows.
+ * Looks up the parameter types that a package's published ("shipped") declaration files give to its exported functions. Functions
+ * are matched by export name, and methods through the instance type of their exported class. Overloads are merged, so a parameter
+ * may have any type that one of them allows.
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
@@ -9,18 +10,19 @@ import { relativeImport } from './imports.ts';
 import { entriesOf, type Manifest } from './packages.ts';
 
 export interface ShippedParameter {
-  /** null when the type is as wide and as narrow as what is shipped; else the shipped type as text. */
+  /** Returns null if `type` is equivalent to the declared type. Otherwise returns the declared type as text. */
   unlike(type: classic.Type): string | null;
   readonly text: string;
-  /** The type as `path` could write it, by the names under which it is shipped; null = it has none. */
+  /** Returns the declared type as it could be written in the file `path`, or null if it has no importable name. */
   written(path: string): { readonly type: string; readonly optional: boolean } | null;
 }
 
 export interface Shipped {
   parameter(node: FunctionNode, index: number): ShippedParameter | null;
   /**
-   * The shipped type of the same parameter of something of the same name that `type` differs from; null = there is none. What a
-   * function inside another returns to users cannot always be followed: then the name is a reason to leave it to a person.
+   * Looks for a declared function with the same name whose parameter differs from `type`, and returns that parameter's type, or
+   * null. A nested function cannot always be traced to its export, so a name match is reason enough to leave the annotation to a
+   * person.
    */
   namesake(node: FunctionNode, index: number, type: classic.Type): string | null;
 }

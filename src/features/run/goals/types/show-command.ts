@@ -1,15 +1,15 @@
-/** The command with which a person sees exactly the type errors that were counted. */
+/** Builds a shell command that shows the user exactly the type errors that a types goal counted. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { Mode } from './compiler.ts';
 
 export interface Counted {
   readonly mode: Mode;
-  /** Of the package, relative to the repository, as are the files. */
+  /** The package's directory. It and the files are relative to the repository root. */
   readonly directory: string;
   readonly files: readonly string[];
   /** Those of `files` that have errors. */
   readonly failing: readonly string[];
-  /** As `compilerFor` names it. */
+  /** The compiler's description, as returned by `compilerFor`. */
   readonly compiler: string;
   /** `tsconfig.json` or `jsconfig.json`, if the package has one. */
   readonly config: string | undefined;
@@ -24,7 +24,7 @@ export function showCommand({ mode, directory, files, failing, compiler, config 
   const here = directory === '' ? '' : `cd ${shellWord(directory)} && `;
   if (mode !== 'own') return `${here}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
   const tsc = compiler.endsWith('of the repository') ? 'npx tsc' : BUNDLED_TSC;
-  // The configuration usually includes tests too, whose errors are not counted.
+  // Filter the output by path, because the configuration usually includes tests, whose errors are not counted.
   const paths = failing.map((path) => inside(path).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   const project = config === 'jsconfig.json' ? ' -p jsconfig.json' : '';
   return `${here}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;

@@ -1,7 +1,7 @@
 /**
- * The rules of truth: which new types of a changed file may not land, and the line that gave each away. Everything is asked of
- * the compiler and of the recording; what neither can answer is refused. The same rules hold for the agents here, which use
- * them to correct themselves, and for anybody else's change.
+ * Validates the type annotations that a change adds to a file, and reports the rule and line for each one that must not land. It
+ * relies on the compiler and on the values recorded during the tests, and rejects whatever neither can confirm. The built-in
+ * agents use these rules to filter their proposals, and the judge applies them to any agent's change.
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
@@ -16,16 +16,16 @@ export type Rule = 'untrue' | 'any' | 'only-nullish' | 'unlike-dts' | 'needless'
 
 export interface Refusal {
   readonly rule: Rule;
-  /** `lib/x.js:12: data is null, the tests pass a string`. */
+  /** For example `lib/x.js:12: data is null, the tests pass a string`. */
   readonly detail: string;
-  /** Function it is about, by place; -1 = none. */
+  /** The index in the file of the function concerned, or -1 if there is none. */
   readonly place: number;
 }
 
-/** A type that a file has and its base had not. */
+/** A type annotation in a file. `place` is the index of its function in the file. */
 export interface NewType {
   readonly place: number;
-  /** Of the parameter; -1 = of the result, -2 = of `this`, -3 = of a variable or member. */
+  /** The parameter's index, or -1 for the result, -2 for `this` and -3 for a variable or member. */
   readonly index: number;
   readonly name: string;
   readonly node: classic.TypeNode;
@@ -37,11 +37,11 @@ export interface TypesOfFile {
   readonly source: classic.SourceFile;
   readonly functions: readonly FunctionNode[];
   readonly declared: readonly NewType[];
-  /** Types written where no rule can follow: casts. */
+  /** Casts and non-null assertions, which no rule can verify. */
   readonly loose: readonly { readonly text: string; readonly line: number }[];
 }
 
-/** All types that people wrote in a file, by what they speak of. */
+/** Collects all explicit type annotations in a file, each with the declaration that it applies to. */
 export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile {
   const functions = functionsOf(ts, source);
   const declared: NewType[] = [];
@@ -109,7 +109,10 @@ export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile
 const keyOf = ({ place, index, name, node }: NewType, source: classic.SourceFile): string =>
   `${place} ${index} ${name} ${node.getText(source)}`;
 
-/** What of a file's types is new, and what of it may not land. `before` is the file's text on the base. */
+/**
+ * Returns the annotations that were added to a file and the violations among them. `before` is the file's text in the base
+ * commit.
+ */
 export function refusals(
   compiler: Compiler,
   path: string,
@@ -228,7 +231,7 @@ function judgeOne(
   if (slot === null) return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never reach it` };
   const seen = type.index === -1 ? slot.result : slot.self;
   const asynchronous = (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 || node.asteriskToken !== undefined;
-  if (type.index === -1 && asynchronous) return null; // the compiler checks what it returns against it
+  if (type.index === -1 && asynchronous) return null; // the compiler checks the returned values against it
   const holds = accepts(ts, checker, declared, seen, same);
   if (holds.answer === 'yes') return null;
   return {
@@ -237,7 +240,7 @@ function judgeOne(
   };
 }
 
-/** A variable's type is proven where the compiler knows the type of everything that is put into it. */
+/** Validates a variable's type. It is accepted if the compiler knows the type of every value assigned to the variable. */
 function variable(compiler: Compiler, type: NewType, written: classic.Type): { rule: Rule; detail: string } | null {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
@@ -247,7 +250,7 @@ function variable(compiler: Compiler, type: NewType, written: classic.Type): { r
       : type.declaration;
   const symbol = checker.getSymbolAtLocation(name);
   if (symbol === undefined) return { rule: 'no-evidence', detail: `${type.name}: its assignments cannot be traced` };
-  // The compiler does not see that a captured `let` is read before it is set: without a value it is undefined.
+  // The compiler does not detect that a captured `let` may be read before it is assigned, when it is still undefined.
   if (
     ts.isVariableDeclaration(type.declaration) &&
     type.declaration.initializer === undefined &&
@@ -264,7 +267,7 @@ function variable(compiler: Compiler, type: NewType, written: classic.Type): { r
   return unknown === null ? null : { rule: 'no-evidence', detail: `${type.name} is ${type.node.getText()}: ${unknown}` };
 }
 
-/** Read or set inside another function than the one that declares it. */
+/** Whether a variable is used inside a function other than the one that declares it. */
 function isCaptured(
   ts: TypeScript,
   checker: classic.TypeChecker,
@@ -289,7 +292,10 @@ function isCaptured(
 
 const GROWERS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
 
-/** The first place that puts a value of unknown type into `symbol`, or lets it out of sight. */
+/**
+ * Describes the first place that stores a value of unknown type in `symbol`, or passes the container to untyped code. Returns
+ * null if there is none.
+ */
 function unknownWrite(
   ts: TypeScript,
   checker: classic.TypeChecker,
@@ -298,7 +304,7 @@ function unknownWrite(
   written: classic.Type,
 ): string | null {
   const anyWithin = (type: classic.Type, depth = 0): boolean => {
-    // `never` is what the compiler makes of an empty array: whatever is put into that, it says nothing of it.
+    // The compiler infers `never` for the elements of an empty array, which is as uninformative as `any`.
     if ((type.flags & (ts.TypeFlags.Any | ts.TypeFlags.Never)) !== 0) return true;
     if (depth > 2) return false;
     if (type.isUnion()) return type.types.some((member) => anyWithin(member, depth + 1));
@@ -367,7 +373,7 @@ function unknownWrite(
   return problem;
 }
 
-/** The values seen for one parameter, calls that left it out included. */
+/** Returns the shape of the values recorded for one parameter. An omitted argument counts as `undefined`. */
 export function parameterShape(ts: TypeScript, node: FunctionNode, index: number, slot: Slot): Shape {
   const parameter = parametersOf(ts, node)[index]!;
   if (parameter.dotDotDotToken !== undefined) {
@@ -378,11 +384,11 @@ export function parameterShape(ts: TypeScript, node: FunctionNode, index: number
   const left = slot.calls - seen.n;
   const shape = left > 0 ? { ...seen, n: slot.calls, u: (seen.u ?? 0) + left } : seen;
   if (parameter.initializer === undefined || shape.u === undefined) return shape;
-  const { u, ...given } = shape; // a default takes the place of undefined
+  const { u, ...given } = shape; // the default value replaces undefined
   return { ...given, n: shape.n - u };
 }
 
-/** A word that means anything at all, or null. */
+/** Returns the part of a type that is too general, such as `any`, `object` or `{}`, or null. */
 function emptyWord(ts: TypeScript, node: classic.TypeNode): string | null {
   let word: string | null = null;
   const visit = (inner: classic.Node): void => {
@@ -407,8 +413,8 @@ function emptyWord(ts: TypeScript, node: classic.TypeNode): string | null {
   return word;
 }
 
-const LITERALS_MAX = 4; // a list of words that tests happened to pass is no type
-const MEMBERS_MAX = 4; // a larger object wants a name, and a person to give it one
+const LITERALS_MAX = 4; // a longer union of literals only lists what the tests happened to pass
+const MEMBERS_MAX = 4; // a larger object type should be named by a person
 const TEXT_MAX = 120;
 
 function unwieldy(ts: TypeScript, node: classic.TypeNode): string | null {
@@ -430,7 +436,10 @@ function unwieldy(ts: TypeScript, node: classic.TypeNode): string | null {
   return found;
 }
 
-/** A kind of value that the type allows and no test passes, or null: nobody knows whether the code can take it. */
+/**
+ * Returns a kind of value that the type allows but no test passes, or null. There is no evidence that the code handles such a
+ * value.
+ */
 function neverSeen(ts: TypeScript, declared: classic.Type, seen: Shape): string | null {
   const { TypeFlags } = ts;
   if (!declared.isUnion()) return null;
@@ -447,7 +456,10 @@ function neverSeen(ts: TypeScript, declared: classic.Type, seen: Shape): string 
   return null;
 }
 
-/** What the body asks of a parameter that its type says is never so, or null: the code means to take more than tests pass. */
+/**
+ * Returns a runtime check in the body that the declared type would make redundant, or null. Such a check suggests that the
+ * function accepts more than the tests pass.
+ */
 function doubted(
   compiler: Compiler,
   node: FunctionNode,
@@ -478,7 +490,7 @@ function doubted(
     object: object || has(TypeFlags.Null),
   };
   let doubt: string | null = null;
-  // What is there to examine values takes any of them, whatever the tests have it accept.
+  // A validator such as `isFoo` or `assertFoo` accepts any value, whatever the tests pass.
   const examines = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
     ownerName(ts, node.getSourceFile(), node.body!.getStart()),
   );
@@ -496,7 +508,7 @@ function doubted(
       ] as const) {
         if (!equality) break;
         if (ts.isTypeOfExpression(one) && isIt(one.expression) && ts.isStringLiteralLike(other)) {
-          // `typeof x === 'string'` of a string alone asks whether it might be something else.
+          // `typeof x === 'string'` on a parameter typed only as a string implies that it may be something else.
           if (examines || words[other.text] !== true || members.length < 2) doubt = `\`${text}\``;
         }
         if (isIt(one)) {
@@ -549,7 +561,7 @@ function doubted(
   return doubt;
 }
 
-/** Compares class labels of a recording with the classes that the compiler knows. */
+/** Returns a test of whether a class label in a recording refers to a given compiler type. */
 export function classMatcher(compiler: Compiler): SameClass {
   const { ts } = compiler;
   return (label, type) => {

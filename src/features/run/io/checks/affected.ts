@@ -1,8 +1,10 @@
 /**
- * Which tests see a change: the import graph of a tree's JavaScript and TypeScript, walked from the changed files up to test
- * files, and a test check's command narrowed to some of its files. It reads text that it is handed and starts nothing. It errs
- * towards more tests: a file whose imports cannot all be followed counts as importing everything, and what reaches tests
- * by another way than imports (data, settings, build output) is answered with null and the reason.
+ * Determines which tests a change affects. It builds the import graph of a tree's JavaScript and TypeScript files, follows it
+ * from the changed files to the test files, and narrows a test command to those files. It only reads text that it is given and
+ * starts no process.
+ *
+ * It errs towards running more tests. A file whose imports cannot all be resolved is treated as importing everything. If a
+ * changed file could reach the tests in another way (data, settings, build output), the result is null with a reason.
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -11,21 +13,21 @@ import { splitChain } from './script.ts';
 
 export interface ModuleGraph {
   readonly modules: ReadonlyMap<string, ModuleNode>;
-  /** Files left out, because the tree has more than `MODULES_MAX`. */
+  /** The number of files omitted because the tree has more than `MODULES_MAX`. */
   readonly leftOut: number;
 }
 
 export interface ModuleNode {
   readonly imports: readonly { readonly path: string; readonly kind: Import['kind'] }[];
-  /** Why not every import can be followed; '' = all can. */
+  /** Why some import could not be resolved, or '' if all were. */
   readonly open: string;
 }
 
-/** Some 4 s of reading on one core. */
+/** Reading this many takes about 4 s on one core. */
 export const MODULES_MAX = 20_000;
 
 const CODE = /\.(?:[cm]?[jt]s|[jt]sx)$/;
-/** `.js` may stand for a source that is compiled; Node's own order first. */
+/** Suffixes to try when resolving a specifier, in Node's order first. */
 const ENDINGS = [
   '',
   '.js',
@@ -48,7 +50,7 @@ const ENDINGS = [
 
 // ---- the graph ----------------------------------------------------------------------------------------------------------
 
-/** `read` is asked for code and for package.json files, once each, in order. */
+/** Builds the import graph. `read` is called sequentially, once for each code file and each package.json. */
 export async function moduleGraph(
   paths: readonly string[],
   read: (path: string) => Promise<string | null>,
@@ -86,7 +88,7 @@ async function packagesOf(paths: readonly string[], read: (path: string) => Prom
         exports: value.exports ?? null,
       });
     } catch {
-      // a fixture that is broken on purpose
+      // Ignore an invalid manifest, which is probably a test fixture.
     }
   }
   return found.toSorted((a, b) => b.directory.length - a.directory.length);
@@ -105,7 +107,10 @@ function nodeOf(path: string, text: string, tracked: ReadonlySet<string>, packag
   return { imports: found, open };
 }
 
-/** Files of the tree that a specifier may mean; [] = somebody else's package or no module at all; null = cannot be told. */
+/**
+ * Returns the files in the tree that a specifier may refer to. Returns [] for a third-party package or a non-module, and null if
+ * it cannot be determined.
+ */
 function resolve(
   specifier: string,
   from: string,
@@ -117,11 +122,12 @@ function resolve(
     const target = join(directoryOf(from), specifier);
     if (target === null) return [];
     const file = fileAt(target);
-    // A path into what is installed or built is no module of this tree; another missing one may be built, or never meant.
+    // A missing non-code file, such as an asset, is not a module of this tree. Any other missing path may be generated, so it is
+    // unknown.
     return file !== null ? [file] : /\.[a-z]+$/i.test(target) && !CODE.test(target) ? [] : null;
   }
   if (specifier.startsWith('#') && own !== undefined) return mapped(own.imports, specifier, own);
-  if (/^[@~]\//.test(specifier)) return null; // an alias of some bundler
+  if (/^[@~]\//.test(specifier)) return null; // a bundler alias
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
   const target = packages.find((one) => one.name !== '' && one.name === name);
   if (target === undefined) return [];
@@ -145,7 +151,7 @@ function resolve(
     return main === null || main === path ? null : (fileAt(main) ?? fileAt(join(path, 'index.js') ?? ''));
   }
 
-  /** Every target that any condition names: more tests rather than fewer. */
+  /** Resolves a key in an `imports` or `exports` map to the targets of all conditions, which errs towards more tests. */
   function mapped(map: Readonly<Record<string, unknown>>, key: string, within: Package): readonly string[] | null {
     let hole = '';
     let value = map[key];
@@ -171,7 +177,7 @@ const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
-/** Repository-relative; null when it leaves the repository. */
+/** Joins two paths into a repository-relative one. Returns null if the result is outside the repository. */
 function join(base: string, to: string): string | null {
   const steps = base === '' ? [] : base.split('/');
   for (const step of to.split('/')) {
@@ -185,13 +191,13 @@ function join(base: string, to: string): string | null {
 // ---- tests of a change --------------------------------------------------------------------------------------------------
 
 export interface Affected {
-  /** Test files that import a changed file, directly or not; null = cannot be told. */
+  /** The test files that import a changed file, directly or not. Null if that cannot be determined. */
   readonly tests: readonly string[] | null;
-  /** Why it cannot be told, or what was assumed; '' = neither. */
+  /** Why it cannot be determined, or which assumption was made. '' if neither applies. */
   readonly why: string;
 }
 
-/** Which of `tests` (see `testFiles`) see a change of these paths. O(files + imports). */
+/** Returns which of `tests` (see `testFiles`) are affected by changes to the given paths. O(files + imports). */
 export function affectedTests(graph: ModuleGraph, tests: readonly string[], changed: readonly string[]): Affected {
   if (graph.leftOut > 0) return { tests: null, why: `the tree has more than ${MODULES_MAX} modules` };
   const importers = new Map<string, string[]>();
@@ -225,14 +231,14 @@ type Runner = 'node' | 'tap' | 'borp' | 'mocha' | 'vitest' | 'jest' | 'ava' | 't
 
 interface TestCommand {
   readonly runner: Runner;
-  /** Assignments before the program. */
+  /** Environment variable assignments that precede the program. */
   readonly env: readonly string[];
-  /** The program's own words, with its options and without the files. */
+  /** The program and its options, without the test files. */
   readonly words: readonly string[];
   readonly files: readonly string[];
 }
 
-/** Options that take the next word. */
+/** Each runner's options that take a value in the next word. */
 const VALUED: Readonly<Record<Runner, RegExp>> = {
   node: /^(?:-r|--require|--import|--loader|--experimental-loader|--test-reporter|--test-reporter-destination|--test-name-pattern|--test-skip-pattern|--test-concurrency|--test-timeout|-C|--conditions|--env-file|--input-type)$/,
   tap: /^(?:-R|--reporter|-j|--jobs|-t|--timeout|--node-arg|--plugin|--include|--exclude|-x|--before|--after|--coverage-map|--coverage-report)$/,
@@ -246,7 +252,10 @@ const VALUED: Readonly<Record<Runner, RegExp>> = {
   tape: /^(?:-r|--require|-i|--ignore|--ignore-pattern)$/,
 };
 
-/** Reads a shell line that starts one test runner; null for anything else. Coverage tools around it are left out: what they demand of a whole run means nothing for a part. */
+/**
+ * Parses a shell command that starts one test runner, or returns null. Coverage wrappers are dropped, because their thresholds
+ * apply only to a full run.
+ */
 function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
   const all = shellWords(command);
@@ -258,7 +267,7 @@ function testCommand(command: string): TestCommand | null {
     if (/^[A-Za-z_]\w*=/.test(word))
       env.push(`${word.slice(0, word.indexOf('=') + 1)}${shellWord(word.slice(word.indexOf('=') + 1))}`);
     else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
-    else if (word === 'yarn') through.push(word); // which finds programs that lie in no directory
+    else if (word === 'yarn') through.push(word); // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
     else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word)))
       break;
   }
@@ -284,7 +293,7 @@ function testCommand(command: string): TestCommand | null {
   return { runner, env, words: [...through, ...own], files };
 }
 
-/** `a='b c' "d"` -> a=b c, d. */
+/** Splits a command into words and removes the quotes: `a='b c' "d"` gives `a=b c` and `d`. */
 function shellWords(command: string): string[] {
   return (command.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) => word.replaceAll(/"([^"]*)"|'([^']*)'/g, '$1$2'));
 }
@@ -308,10 +317,10 @@ const DEFAULTS: Readonly<Record<Runner, RegExp>> = {
   ava: /(?:^|\/)(?:test|(?:test|tests|__tests__)\/(?!.*(?:helpers|fixtures)\/)[^_].*|(?:test-|src\/test-)[^/]*|[^/]*\.test)\.[cm]?js$/,
   tape: /(?!)/,
 };
-/** Never a test by itself, wherever it lies. */
+/** Directories whose files support tests but are never tests themselves. */
 const SUPPORT = /(?:^|\/)(?:node_modules|fixtures?|__fixtures__|helpers?|__mocks__)\//;
 
-/** Test files that the check runs, of `paths`; null when its command cannot be read. */
+/** Returns the test files among `paths` that the check runs, or null if its command cannot be parsed. */
 export function testFiles(
   check: Pick<work.CheckSpec, 'command' | 'directory'>,
   paths: readonly string[],
@@ -329,7 +338,7 @@ export function testFiles(
   );
 }
 
-/** Shell and runner globs, a directory, a file, or (vitest, jest) a part of the path. */
+/** Whether a command line argument selects `path`. It may be a glob, a directory, a file or, for vitest and jest, a substring. */
 function covers(glob: string, path: string, runner: Runner): boolean {
   if (glob === path) return true;
   if (!/[*?[{]/.test(glob))
@@ -348,13 +357,16 @@ function covers(glob: string, path: string, runner: Runner): boolean {
 }
 
 export interface Narrowing {
-  /** The runner's own way to end at the first failure, where it has one. */
+  /** Stop at the first failure, if the runner has an option for that. */
   readonly untilFailure?: boolean;
-  /** Arguments added behind the program: a reporter. */
+  /** Extra arguments for the runner, such as a reporter. */
   readonly options?: readonly string[];
 }
 
-/** The check's command for these of its test files alone (all of them when `files` is null); null when that cannot be said in a command. Runs in the check's directory. */
+/**
+ * Returns the check's command restricted to `files`, or for all its test files if `files` is null. Returns null if the command
+ * cannot be rewritten. The result must be run in the check's directory.
+ */
 export function narrow(
   check: Pick<work.CheckSpec, 'command' | 'directory'>,
   files: readonly string[] | null,
@@ -376,12 +388,12 @@ export function narrow(
     );
   if (files !== null && runner === 'jest') extra.push('--runTestsByPath');
   const env = runner === 'tap' ? ['TAP_ALLOW_INCOMPLETE_COVERAGE=1', 'TAP_ALLOW_EMPTY_COVERAGE=1', ...command.env] : command.env;
-  // A glob that the shell was to expand stays one.
+  // Leave a glob unquoted if the original command had the shell expand it.
   const spelled = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : shellWord(file)));
   return [...env, ...[...command.words, ...extra].map(shellWord), ...spelled].join(' ');
 }
 
-/** What the runner of this check is called; null when its command cannot be read. */
+/** Returns the name of the check's test runner, or null if its command cannot be parsed. */
 export function runnerOf(check: Pick<work.CheckSpec, 'command'>): Runner | null {
   return testCommand(check.command)?.runner ?? null;
 }

@@ -1,4 +1,7 @@
-/** The runs that a baseline consists of. Each check is saved as it ends, so that a resumed run continues where it was stopped. */
+/**
+ * Executes the individual passes of a baseline, which runs the checks on the unchanged tree. Each check's verdict is saved when
+ * it finishes, so a resumed run continues where it stopped.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -8,7 +11,7 @@ import { mayBuild } from './script.ts';
 import { textCache, verdictKey } from './verdict-cache.ts';
 import { summary, type Verdict } from './verdicts.ts';
 
-/** `problem` and `notes` are those of the checkout, and are missing until all checks of the pass have ended. */
+/** The saved state of a pass. `problem` and `notes` describe the checkout, and are absent until all its checks have finished. */
 interface Saved extends Partial<RunChecks> {
   readonly verdicts: readonly Verdict[];
 }
@@ -26,7 +29,7 @@ export class BaselineRuns {
     this.#directory = join(checks.options.places.workspaces(payload.run), 'baseline');
   }
 
-  /** One run of these checks in a fresh checkout, without those that it finished in an earlier session. */
+  /** Runs the checks once in a fresh checkout, skipping those that this pass finished in an earlier session. */
   async pass(label: string, specs: readonly work.CheckSpec[], announces = false): Promise<RunChecks> {
     const store = textCache(this.#directory);
     const key = verdictKey([label, ...(await this.#checks.keys(this.#payload, specs, this.#io))]);
@@ -42,7 +45,7 @@ export class BaselineRuns {
       if (this.#io.signal.aborted || done.has(verdict.check)) return;
       announce?.(brief);
       done.set(verdict.check, verdict);
-      // A check that a signal ended has not finished.
+      // Do not save a check that was killed by a signal, since it did not finish.
       const verdicts = [...done.values()].filter(({ exitCode, status }) => exitCode !== null || status === 'timed-out');
       saving = store.put(key, JSON.stringify({ verdicts }));
     };
@@ -57,13 +60,19 @@ export class BaselineRuns {
     return result;
   }
 
-  /** From now on the run's record holds the baseline. If it is measured again, that is because something has changed. */
+  /**
+   * Deletes the saved passes once the run's record has the baseline. A later measurement means that something changed, so it must
+   * not reuse them.
+   */
   discard(): Promise<void> {
     return rm(this.#directory, { recursive: true, force: true });
   }
 }
 
-/** The new checkout lacks what a finished check built. If a later check misses what a test run left, its repeat alone corrects that. */
+/**
+ * Whether a finished check must run again because the new checkout lacks what it built. Test runs are not repeated. If a later
+ * check needed their output, the baseline's serial rerun corrects that.
+ */
 function mayBeNeeded({ command }: work.CheckSpec, { counts }: Verdict): boolean {
   return mayBuild(command) && counts === null && !/test|spec/i.test(command);
 }

@@ -1,4 +1,7 @@
-/** The activity `work.baseline`: the checks of the base tree, run twice to find what is unstable, and the diagnosis of unusable ones. */
+/**
+ * Implements the `work.baseline` activity. It runs the checks on the base tree twice to detect flaky ("unstable") results, and
+ * diagnoses checks that cannot be used.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../adapters/environment/build-caches.ts';
@@ -12,12 +15,12 @@ import { mayBuild } from './script.ts';
 import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
 import { differences, summary, testsIn, type Verdict } from './verdicts.ts';
 
-const BASELINE_SHARE = 0.5; // of what is left of the time box: the work wants the rest
+const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may use; the tasks need the rest
 
 export function baselineActivity(checks: Checks): ActivityFunction<work.BaselinePayload, work.BaselineResult> {
   return async (payload, given) => {
     const io = seedingCaches(given);
-    // `skein land` takes a baseline of a later commit than the one that the checks were detected in.
+    // Detect the checks again, because `skein land` takes a baseline of a later commit than the one they were detected in.
     const specs = payload.checks.some(isDetected)
       ? await checksOfTree(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
       : payload.checks;
@@ -48,7 +51,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       };
     };
     const keys = await checks.keys(payload, specs, io);
-    // A failure may have had a passing cause, and a test that is taken to be failing guards nothing.
+    // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
     const kept = (await checks.kept(keys, specs)).flatMap((verdict) => (verdict !== null && isClean(verdict) ? [verdict] : []));
     if (kept.length === specs.length) return answer(kept, [], false, []);
 
@@ -56,7 +59,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
     const runs = new BaselineRuns(checks, payload, io);
     const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
-    // A verdict that was not reproduced is not remembered.
+    // Do not cache a verdict that was not reproduced.
     if (!serial && isOwn)
       await checks.keep(
         keys.filter((_, index) => isClean(verdicts[index]!)),
@@ -78,7 +81,10 @@ interface Measurement {
   readonly isOwn: boolean;
 }
 
-/** Two runs side by side. They may meet at a port or slow each other down, so what fails or differs is repeated alone. */
+/**
+ * Runs the checks twice concurrently. The two runs may conflict on a port or slow each other down, so checks that fail or differ
+ * are rerun serially.
+ */
 async function measure(
   runs: BaselineRuns,
   specs: readonly work.CheckSpec[],
@@ -103,7 +109,7 @@ async function measure(
   if (!hasTimeFor(disagreed.length === 0 ? took : 2 * took)) {
     if (disagreed.length === 0)
       return { ...agreed, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
-    // Half a night of baselines helps nobody: what came and went counts as unstable, and is said to be.
+    // There is no time for serial reruns, so treat the results that differed as unstable and add a note.
     const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
     const note = `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`;
     return { verdicts: both, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
@@ -123,7 +129,7 @@ async function measure(
   return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${then}: checks run one at a time`], isOwn };
 }
 
-/** Findings are the same on a busy machine, and so is a program that is missing. */
+/** Whether a failure could have been caused by machine load. Lint findings and missing programs do not depend on load. */
 function mayBeLoad({ kind }: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'unavailable') return verdict.exitCode === null && verdict.cause.includes('killed');
   return !isClean(verdict) && (kind === 'tests' || verdict.findings.length === 0);
@@ -133,15 +139,15 @@ function isClean(verdict: Verdict): boolean {
   return verdict.status === 'green' && testsIn(verdict, 'fail').length === 0;
 }
 
-const RED_LINES = 20; // of each check: enough to begin with, and 256 checks still fit into a record
+const RED_LINES = 20; // per check; enough to start with, and 256 checks still fit in a record
 const RED_LINE_MAX = 200;
 const RED_CHECKS_IN_FULL = 16;
 
-/** What a person reads first about a check that is red: names of failing tests, findings, else its last lines. */
+/** Summarises a failing check for the user: its failing tests and findings, or else the last lines of its output. */
 function redLines(verdict: work.CheckVerdict, at: number): { check: string; lines: string[] }[] {
   if (verdict.status !== 'red' && verdict.status !== 'timed-out') return [];
   const failing = testsIn(verdict, 'fail');
-  // Where no test passed, the last lines say why.
+  // If the tests could not even be loaded, the last lines explain why.
   const isCrash = failing.length + testsIn(verdict, 'pass').length === 0 && verdict.findings.some(isLoadFailure);
   const said = isCrash ? [] : [...failing, ...verdict.findings];
   const lines = said.length > 0 ? said : verdict.tail.trimEnd().split('\n').slice(-RED_LINES);
@@ -149,7 +155,7 @@ function redLines(verdict: work.CheckVerdict, at: number): { check: string; line
   return [{ check: verdict.check, lines: shown }];
 }
 
-/** Both jobs end before the first failure is told: neither is left running behind the caller's back. */
+/** Like `Promise.all`, but waits for both jobs before rejecting, so that neither keeps running unobserved. */
 async function together<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[T, T]> {
   const [a, b] = await Promise.allSettled(jobs);
   if (a.status === 'rejected') throw a.reason;
@@ -157,7 +163,10 @@ async function together<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[T,
   return [a.value, b.value];
 }
 
-/** The stricter baseline of two that disagree: what either run reached counts, except tests that came and went. */
+/**
+ * Merges two verdicts that disagree into the stricter baseline. The better status and any pass count, but tests that appear in
+ * only one run are dropped.
+ */
 function merged(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
   const better = rank(b.status) > rank(a.status) ? b : a;
   const other = better === a ? b : a;

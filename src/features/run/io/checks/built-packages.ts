@@ -1,6 +1,6 @@
 /**
- * Packages that must be built before they can be checked. Their entry points are build output, which the user's tree has and a
- * fresh checkout lacks. Copying that output would test the old code, so the build runs as the first check.
+ * Finds the packages that must be built before they can be checked. Their entry points are build output, which exists in the
+ * user's tree but not in a fresh checkout. Copying that output would test the old code, so the build runs as the first check.
  */
 import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -17,10 +17,13 @@ export interface Buildable {
 }
 
 const TEST_FILE = /(?:^|\/)(?:tests?|__tests__|spec)\/.*\.[cm]?[jt]sx?$|(?:^|[/._-])(?:test|spec)\.[cm]?[jt]sx?$/;
-/** Tests of one package nearly always load it in the same way, and each file that is read may cost a process. */
+/** A package's tests nearly always import it in the same way, and reading a file may cost a process, so only a few are read. */
 const TESTS_READ_MAX = 12;
 
-/** Those whose output a sibling or their own tests load, dependencies first. `top` is the user's tree. */
+/**
+ * Returns the packages whose build output another package or their own tests import, dependencies first. `top` is the user's
+ * working tree.
+ */
 export async function packagesToBuild<P extends Buildable>(top: string, tree: Tree, packages: readonly P[]): Promise<P[]> {
   const files = new Set(tree.treeFiles);
   const wanted = new Set<P>();
@@ -46,7 +49,7 @@ export async function packagesToBuild<P extends Buildable>(top: string, tree: Tr
   return ordered;
 }
 
-/** The paths that a manifest offers to importers. */
+/** Returns the entry point paths in a package.json. */
 export function entryPoints({ main, module, types, bin, exports }: Readonly<Record<string, unknown>>): string[] {
   const found: string[] = [];
   const values = [main, module, types, bin, exports];
@@ -56,7 +59,7 @@ export function entryPoints({ main, module, types, bin, exports }: Readonly<Reco
   return found;
 }
 
-/** True when a test imports the package by its name, its directory or the place of its output. */
+/** Whether a test imports the package by its name, its directory or its output directory. */
 async function testsLoad(tree: Tree, { directory, name }: Buildable, outputs: readonly string[]): Promise<boolean> {
   const places = outputs.map((entry) => posix.join(directory, entry.split('/')[0]!));
   const tests = tree.treeFiles.filter((path) => (directory === '' || path.startsWith(`${directory}/`)) && TEST_FILE.test(path));
