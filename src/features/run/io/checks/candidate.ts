@@ -1,6 +1,7 @@
 /**
- * The activity `work.check`: the checks that a candidate tree defines, those of its tasks and those of tasks that have landed, compared
- * with the baseline. The rules that decide are handed in.
+ * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs the checks that the tree defines,
+ * the candidate tasks' own checks and those of already landed tasks ("guards"), and compares the verdicts with the baseline. The
+ * rules for accepting a change are injected.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -14,9 +15,9 @@ import { type Described, differences, type EarlierTests, readVerdicts, summary, 
 
 export interface CheckRules {
   readonly judge: LandingRule;
-  /** What an agent is told about a refused change. */
+  /** Formats the feedback that an agent gets about a rejected change. */
   readonly failureText: (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]) => string;
-  /** Looks closer at a change that broke no rule. */
+  /** Verifies a change further after it has passed the landing rule. */
   readonly examine?: (accepted: Accepted, io: ActivityIo) => Promise<Examined>;
 }
 
@@ -25,7 +26,7 @@ export interface Accepted {
   readonly compared: readonly Compared[];
   readonly taskChecks: readonly Described[];
   readonly guards: readonly Described[];
-  /** Including what was flaky on this tree. */
+  /** Unstable checks and tests, including those that were flaky on this tree. */
   readonly unstable: readonly string[];
   readonly earlier: readonly EarlierTests[];
 }
@@ -35,7 +36,7 @@ export interface Examined {
   readonly verifiedBy: readonly string[];
   readonly newTests: readonly string[];
   readonly flaky: readonly string[];
-  /** For later changes, if this one lands. */
+  /** The earlier versions of tests that later changes must also pass, if this one lands. */
   readonly earlier: readonly EarlierTests[];
 }
 
@@ -44,7 +45,7 @@ const TASK_SOURCE = 'task checks';
 const FAILURE_MAX = 16 * 1024;
 const FLAKY_MAX = 20;
 const VERIFIED_MAX = 10;
-/** Of each kind: a reviewer reads no more, and records stay small. */
+/** The most review reasons of each kind. A reviewer would not read more, and records stay small. */
 const REASONS_MAX = 20;
 const DETAIL_MAX = 400;
 
@@ -117,7 +118,7 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
   };
 }
 
-/** Baselines that were stored without their checks describe the run's own. */
+/** Attaches its check spec to each verdict. A baseline that was stored without specs refers to the run's checks. */
 function describe(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): Described[] {
   return verdicts.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
@@ -127,7 +128,7 @@ function describe(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[
 
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
 
-/** The checks of the tasks under check, then those of landed tasks, each command once. */
+/** Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. */
 function ownChecks({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
   const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
   for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
@@ -151,14 +152,17 @@ function ownViolation({ check, status, cause }: Verdict, landed: string | null):
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undone}` }];
 }
 
-/** What was unstable at the baseline and fails on this tree: it is not held against the change, so it is named. */
+/**
+ * Lists the checks and tests that were unstable in the baseline and fail on this tree. They do not count against the change, but
+ * are reported.
+ */
 function failedAgain(verdict: Verdict, unstable: readonly string[]): string[] {
   if (verdict.status === 'green') return [];
   const { check } = verdict;
   return [check, ...testsIn(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
 }
 
-/** A failure that was excused as unstable must not become the standard for later changes. */
+/** Returns a check's verdict for the next baseline. A failure that was excused as unstable must not be recorded as expected. */
 function nextVerdict({ before, after }: Compared): Described[] {
   if (after === null) return [];
   const failing = testsIn(after, 'fail');
@@ -170,14 +174,14 @@ function nextVerdict({ before, after }: Compared): Described[] {
   return [{ ...after, tests, counts: null, ...(excused.length === failing.length ? { status: before.status } : {}) }];
 }
 
-/** Kept in the baseline, so that a change which was checked without them is checked again. */
+/** Stores the earlier tests in the baseline's first verdict, so that a change that was checked without them is checked again. */
 function withEarlier(verdicts: readonly Described[], earlier: readonly EarlierTests[]): Described[] {
   return verdicts.map(({ earlier: _old, ...verdict }, at) =>
     at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
   );
 }
 
-/** A baseline stays valid when lines only move. */
+/** Identifies a scanner result without its position, so that a baseline stays valid when lines only move. */
 const placeless = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
 
 function isSameBaseline(baseline: readonly Described[], next: readonly Described[]): boolean {

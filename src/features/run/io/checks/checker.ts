@@ -1,6 +1,6 @@
 /**
- * Runs checks on trees: in fresh checkouts, with verdicts from the cache where the same tree was checked before, and with nothing left
- * behind. It measures; the activities decide.
+ * Runs checks on git trees in fresh, temporary checkouts, and caches the verdicts by tree. It only collects results. The
+ * activities that use it decide what they mean.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
@@ -22,13 +22,13 @@ import { notRun, summary, type Verdict } from './verdicts.ts';
 
 export interface CheckActivities {
   readonly places: Places;
-  /** Puts exactly this tree of the repository into a new directory: a clone of its own that shares nothing writable. */
+  /** Checks out the tree into a new directory that shares nothing writable with the repository. */
   readonly checkout: (tree: string, into: string, io: ActivityIo) => Promise<void>;
-  /** The user's environment; that of this process when left out. */
+  /** The user's environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly passEnv?: readonly string[];
   readonly access?: work.Access | undefined;
-  /** Told of each verdict of a baseline as its check ends. */
+  /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
 }
 
@@ -36,7 +36,7 @@ type OnVerdict = (summary: work.VerdictSummary, verdict: Verdict) => void;
 
 const SETUP_TIMEOUT_MS = 600_000;
 
-/** What the activities need to know about one tree. */
+/** Identifies a tree to check and how to prepare its checkout. */
 export interface TreeOfRun {
   readonly run: string;
   readonly repository: string;
@@ -52,7 +52,7 @@ export interface RunChecks {
   readonly problem: DependencyProblem | null;
 }
 
-/** How a checkout was made ready: what its `setup` line said when it failed, and what is worth knowing. */
+/** The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup` command failed. */
 export interface Ready {
   readonly failed: Omit<work.CheckVerdict, 'check'> | null;
   readonly notes: readonly string[];
@@ -62,24 +62,30 @@ export interface Ready {
 export interface Request {
   /** In the order in which they run. */
   readonly checks: readonly work.CheckSpec[];
-  /** True: detected checks among them are replaced by those that the tree itself defines. */
+  /** If true, auto-detected checks are replaced by those detected in this tree. */
   readonly redetect?: boolean;
-  /** The checks whose verdicts are wanted; all when left out. Of the others, only those run that may build what these need. */
+  /**
+   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it may build something that these
+   * need.
+   */
   readonly wants?: (check: work.CheckSpec) => boolean;
   readonly serial: boolean;
-  /** True: cached verdicts are not used. */
+  /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
 }
 
 export interface Measured {
   /** Every check of the request, after detection. */
   readonly checks: readonly work.CheckSpec[];
-  /** Of the wanted checks. None of them is in the cache yet unless it came from there; empty when there is a `problem`. */
+  /** Results of the selected checks, or empty if there is a `problem`. New verdicts have not been cached yet. */
   readonly results: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict }[];
   readonly problem: DependencyProblem | null;
 }
 
-/** One per process and repository: it keeps what does not change between trees, and the turn of serial checks. */
+/**
+ * The check runner. There is one per process and repository, because it caches data that is the same for all trees and queues
+ * serial checks.
+ */
 export class Checks {
   readonly options: CheckActivities;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -98,7 +104,7 @@ export class Checks {
     return checks.map((check) => keyOf(conditions, check));
   }
 
-  /** The cached verdict of each check, or null. */
+  /** Returns the cached verdict of each check, or null. */
   async kept(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
     const found: (Verdict | null)[] = [];
     for (const [index, key] of keys.entries()) {
@@ -117,7 +123,7 @@ export class Checks {
     return this.#cache.prune();
   }
 
-  /** Verdicts of a tree with its own dependencies. There is no checkout when all of them are cached. */
+  /** Checks a tree with its own dependencies. No checkout is made if all verdicts are cached. */
   async measure(of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
     const { wants = () => true } = request;
     const conditions = await this.#conditions(of, io);
@@ -136,7 +142,7 @@ export class Checks {
     } else plan = await lookUp(request.checks);
     if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return measured(plan, new Map());
 
-    // Detection reads the checkout that is needed anyway, before dependencies and setup add files to it.
+    // Detect checks in the checkout that is needed anyway, before dependencies and setup add files to it.
     const detect = async (directory: string): Promise<void> => {
       if (plan !== null) return;
       const checks = await checksOfTree(request.checks, await treeOnDisk(directory), of.repository, this.env);
@@ -155,7 +161,7 @@ export class Checks {
     return this.#alone(request.serial, () => this.within(of, 'candidate', io, job, detect));
   }
 
-  /** All checks, in order, in one fresh checkout, with the user's packages if the tree's own cannot be installed. */
+  /** Runs all checks in order in one fresh checkout. Falls back to the user's packages if the tree's own cannot be installed. */
   async fresh(
     of: TreeOfRun,
     checks: readonly work.CheckSpec[],
@@ -170,7 +176,10 @@ export class Checks {
     }));
   }
 
-  /** Runs a job in a fresh checkout that is ready for work, and releases the checkout. `inspect` sees the tracked files alone. */
+  /**
+   * Runs a job in a fresh, fully prepared checkout, and then releases it. `inspect` is called first, while it has only the
+   * tracked files.
+   */
   async within<T>(
     of: TreeOfRun,
     label: string,
@@ -184,10 +193,10 @@ export class Checks {
       .digest('hex')
       .slice(0, 12);
     const home = join(places.workspaces(of.run), 'checks', name);
-    // Short: sockets are made in TMPDIR and their paths end at 107 bytes.
+    // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
-      await clear(places, home, temp); // what a crash left: the same key is the same directory
+      await clear(places, home, temp); // remove leftovers of a crashed try with the same key
       mkdirSync(home, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
       const directory = join(realpathSync.native(home), 'tree');
@@ -213,15 +222,15 @@ export class Checks {
     }
   }
 
-  /** The state of a local service is part of no key. */
+  /** Caching is off if checks may use local services, because their state is not part of the cache key. */
   get #isCaching(): boolean {
     return (this.options.access?.services.length ?? 0) === 0;
   }
 
-  /** A hash of everything but the check itself that a verdict depends on. */
+  /** Hashes everything that a verdict depends on, apart from the check itself. */
   async #conditions(of: TreeOfRun, io: ActivityIo): Promise<string> {
     const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
-    // Only an answer is kept: a question that was cut off is asked again.
+    // Cache only success, so that an interrupted query is repeated.
     this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
       this.#node = null;
       throw error;
@@ -241,7 +250,7 @@ export class Checks {
     ]);
   }
 
-  /** Waits for its turn when checks disturb each other (ports, databases). */
+  /** If `serial` is set, runs jobs one at a time, for checks that would conflict on ports or databases. */
   async #alone<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
     if (!serial) return job();
     const before = this.#turn;
@@ -277,7 +286,7 @@ function keyOf(conditions: string, check: work.CheckSpec): string {
   return verdictKey([conditions, command, directory, kind, junit, sarif, sarifLevel]);
 }
 
-/** In order, because a later check may use what an earlier one built. */
+/** Runs the checks in order, because a later check may use what an earlier one built. */
 async function runAll(
   checks: readonly work.CheckSpec[],
   checkout: Checkout,
@@ -296,12 +305,12 @@ async function runAll(
   return verdicts;
 }
 
-/** A directory that cannot be taken away costs disk, not a verdict: pruning of old runs meets it again. */
+/** Ignores errors. A leftover directory only wastes disk space, and is removed when old runs are pruned. */
 async function clear({ trash }: Places, ...directories: readonly string[]): Promise<void> {
   for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
 }
 
-/** Runs the user's `setup:` line; null when it went well, else the verdict of every check behind it. */
+/** Runs the user's `setup:` command. Returns null on success, or else the verdict that every check gets. */
 async function setUp(line: string, checkout: Checkout, options: RunCheck): Promise<Omit<work.CheckVerdict, 'check'> | null> {
   const result = await start(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
   if (result.ended === 'exit' && result.exitCode === 0) return null;

@@ -1,6 +1,6 @@
 /**
- * Which checks a repository has, read from its files alone: package scripts, pytest, go, cargo, Maven, make, just and CI
- * workflows, or what `checks:` in skein.yaml says instead. It runs none of them; each is shown to people before it is run.
+ * Detects a repository's checks from its files: package scripts, pytest, go, cargo, Maven, make, just and CI workflows. `checks:`
+ * in skein.yaml replaces detection. Nothing is run here, so the checks can be shown to the user first.
  */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -25,17 +25,17 @@ export interface ChecksConfig {
         readonly run: string;
         readonly kind?: work.CheckSpec['kind'];
         readonly directory?: string;
-        /** ms */
+        /** In milliseconds. */
         readonly timeout?: number;
-        /** Glob of the JUnit XML reports that it writes. */
+        /** Glob of the JUnit XML reports that the check writes. */
         readonly junit?: string;
         readonly sarif?: string;
         readonly sarifLevel?: NonNullable<work.CheckSpec['sarifLevel']>;
-        /** Where the user named it. Default: `skein.yaml checks`. */
+        /** Where the user defined it. Default: `skein.yaml checks`. */
         readonly source?: string;
       }
   )[];
-  /** Shell line that prepares a fresh clone. */
+  /** A shell command that prepares a fresh clone. */
   readonly setup?: string;
 }
 
@@ -49,14 +49,17 @@ export interface Detection {
 
 export const NO_CHECKS = 'no checks found, so changes cannot be verified; name commands under checks: in skein.yaml';
 
-/** A check that says nothing for ten minutes is taken to hang; `minutes:` in skein.yaml gives a longer one. */
+/** The default time limit of a check. `minutes:` in skein.yaml sets a longer one. */
 const CHECK_TIMEOUT_MS = 600_000;
-/** What RunSpec takes. */
+/** The limits of the `RunSpec` contract. */
 const CHECKS_MAX = 256;
 const NAME_MAX = 200;
 const COMMAND_MAX = 4096;
 
-/** `top` is the user's tree: only asked whether dependencies and a Python environment are there. */
+/**
+ * Detects the checks in `tree`. `top` is the user's working tree, which is consulted only for untracked things such as installed
+ * dependencies.
+ */
 export async function detectChecks(
   top: string,
   tree: Tree,
@@ -204,7 +207,7 @@ export async function detectChecks(
   async function javaChecks(): Promise<void> {
     const maven = projects(files, ['pom.xml']);
     for (const directory of maven) {
-      // The wrapper downloads Maven when it is first used.
+      // Use the wrapper only if it has already downloaded Maven, which it would otherwise try to do.
       const isWrapped = files.has(at(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
       const name = label(directory, 'mvn test');
       if (isWrapped || (await need('mvn', name)))
@@ -246,7 +249,7 @@ export async function detectChecks(
     });
   }
 
-  /** make and just, for the kinds of check that nothing else gave: they mostly wrap the same commands. */
+  /** Adds make and just targets only for kinds of check that are still missing, since they usually wrap the same commands. */
   async function targetChecks(): Promise<void> {
     for (const [file, tool] of [
       ['GNUmakefile', 'make'],
@@ -274,7 +277,10 @@ export async function detectChecks(
   }
 }
 
-/** What a command without a name is for: `npm run lint` and `make typecheck` print findings, anything else is taken for tests. */
+/**
+ * Guesses the purpose of an unnamed command. `npm run lint` and `make typecheck` print findings, and anything else is treated as
+ * tests.
+ */
 function purposeOf(command: string): string {
   return /lint|type-?check/i.test(command) && !/test|spec/i.test(command) ? 'lint' : 'test';
 }

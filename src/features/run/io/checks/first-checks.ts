@@ -1,11 +1,14 @@
-/** The checks of a run that began in a repository without any: those of the first change that brings tests and a way to run them. */
+/**
+ * Detects checks for a run that started in a repository without any. They come from the first change that adds tests and a way to
+ * run them.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { readTree } from '../../adapters/repository/read-tree.ts';
 import type { Checks } from './checker.ts';
 import { checksOfTree } from './redetect.ts';
 
-/** Empty if the tree before the change had such checks too: then the user has switched them off. */
+/** Returns none if the tree before the change already had detectable checks, since the user must then have disabled them. */
 export async function firstChecks(checks: Checks, payload: work.CheckPayload, io: ActivityIo): Promise<work.CheckSpec[]> {
   const { repository, single } = payload;
   if (single?.altersChecks !== true) return [];

@@ -1,6 +1,6 @@
 /**
- * What the programs of a goal (probes, judges, agents) may use while they run: reading what checks print, and the import graph.
- * Published as `skein/checks`, apart from `skein`, because a program is started hundreds of times and must not load a runtime.
+ * Helpers for a goal's programs (probes, judges and agents): parsing check output, and the import graph. They are published as
+ * `skein/checks`, separately from `skein`, because these programs start hundreds of times and must not load the whole runtime.
  */
 export {
   type Affected,

@@ -1,6 +1,6 @@
 /**
- * Checks beyond the usual script names and test runners: other package scripts, and the commands of CI workflows. Only what is
- * recognised as a check is taken. What looks like one and is not taken is listed with the reason.
+ * Detects checks beyond the usual script names and test runners: other package scripts and the commands in CI workflows. Only
+ * recognised checks are added. A command that looks like a check but is not added is reported with the reason.
  */
 import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -15,28 +15,28 @@ interface Scripts {
   readonly member: boolean;
 }
 
-/** A detection in progress. */
+/** The state and callbacks of a detection in progress (see detect.ts). */
 export interface Detecting<P extends Scripts> {
   readonly tree: Tree;
   readonly packages: readonly P[];
-  /** The checks so far; `add` and `addScript` extend the list. */
+  /** The checks found so far. `add` and `addScript` extend the list. */
   readonly checks: readonly work.CheckSpec[];
   readonly notes: string[];
   readonly notRun: NotRun;
   add(check: Omit<work.CheckSpec, 'timeout'>): void;
   addScript(one: P, script: string): void;
-  /** `npm run lint`, with the directory of the package before it. */
+  /** Returns a display name such as `npm run lint`, prefixed with the package's directory. */
   nameOf(one: P, script: string): string;
-  /** True when a check runs all of this script already. */
+  /** Whether existing checks already run all of this script. */
   runs(one: P, script: string): boolean;
   isInstalled(program: string, directory: string): Promise<boolean>;
 }
 
-const NAMED_MAX = 8; // for each reason
+const NAMED_MAX = 8; // commands listed per reason
 const SHOWN_MAX = 100;
 const ALREADY_TESTED = 'another check runs the tests';
 
-/** What looks like a check and is not run. */
+/** Collects the commands that look like checks but are not run, with the reasons. */
 export class NotRun {
   readonly #reasons = new Map<string, string>();
 
@@ -44,7 +44,7 @@ export class NotRun {
     if (!this.#reasons.has(name)) this.#reasons.set(name, reason);
   }
 
-  /** One note for each reason, then the setting. */
+  /** Returns one note per reason, followed by a hint on how to enable the commands. */
   notes(): string[] {
     const notes = [...new Set(this.#reasons.values())].map((reason) => {
       const names = [...this.#reasons].flatMap(([name, its]) => (its === reason ? [name] : []));
@@ -59,12 +59,12 @@ export class NotRun {
 
 export async function addFurtherChecks<P extends Scripts>(detecting: Detecting<P>): Promise<void> {
   const steps = await workflowSteps(detecting.tree, detecting.notes);
-  // Scripts come first: a workflow then changes which of them run, but not their names.
+  // Add scripts before workflow commands, so that a workflow affects which scripts run but not their names.
   for (const one of detecting.packages) {
     const inCi = new Set(
       steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? scriptOf(step, one) : [])),
     );
-    // A script that calls others goes last, so that each of them keeps its own name.
+    // Consider scripts that call others last, so that each called script becomes a check under its own name.
     const size = (script: string): number => expand(script, one.scripts, one.directory).parts.length;
     const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeOf(script) !== null);
     for (const script of candidates.toSorted((a, b) => size(a) - size(b)))
@@ -93,7 +93,7 @@ const NEEDS_MORE = /e2e|integration|browser|playwright|cypress|smoke|live|docker
 const LEAVES_MACHINE =
   /\b(?:curl|wget|ssh|scp|rsync|docker|podman|kubectl|helm|terraform|sudo|apt(?:-get)?|brew|gh|aws|gcloud|twine|codecov|coveralls|semantic-release|deploy|publish|dlx|uvx|pipx|rustup)\b|\b(?:npm|pnpm|yarn|bun|pip3?|go|cargo|gem|bundle|poetry|uv) (?:install|ci|i|add|get|sync)\b|\bgit (?:push|fetch|pull|clone)\b|\S@latest\b/;
 
-/** By the words of a name: `test:types` checks types, and `test:lint` lints. */
+/** Infers a script's purpose from the words in its name: `test:types` checks types, and `test:lint` lints. */
 function purposeOf(name: string): Purpose | null {
   const has = (words: string): boolean => new RegExp(`(?:^|[:_./-])(?:${words})(?:$|[:_./-])`, 'i').test(name);
   if (NOT_A_CHECK.test(name) || WRITER.test(name)) return null;
@@ -119,7 +119,7 @@ function considerScript<P extends Scripts>(detecting: Detecting<P>, one: P, scri
   const commands = expand(script, one.scripts, one.directory).parts.map(({ command }) => command);
   const areLinters = commands.length > 0 && commands.every(isLinter);
   const purpose = purposeOf(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
-  // The root's scripts speak for the members of a workspace.
+  // In a workspace, the root's scripts are assumed to cover the members.
   const root = detecting.packages.find(({ directory }) => directory === '');
   if (purpose === null || (one.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
   const hasUsual = (kind: string): boolean =>
@@ -150,17 +150,17 @@ function considerScript<P extends Scripts>(detecting: Detecting<P>, one: P, scri
 
 // ---- commands of workflows --------------------------------------------------------------------------------------------
 
-/** Commands that only read the code, and whose exit code is their verdict. */
+/** Commands that only read the code and report their verdict through the exit code. */
 const LINTER =
   /^(?:(?:vue-)?tsc|svelte-check|eslint|oxlint|stylelint|xo|standard|knip|tsd|biome (?:ci|check|lint)|mypy|(?:based)?pyright|(?:ty|pyrefly|ruff|dprint) check|flake8|pylint|go vet|staticcheck|golangci-lint run|shellcheck|cargo (?:clippy|check))(?: |$)|^(?:prettier|oxfmt|black|isort|ruff format|cargo fmt) (?:.* )?(?:--check(?:-only)?|--list-different)(?: |$)/;
 const TEST_RUNNER =
   /^(?:python3? -m unittest|coverage run|tox|nox|ctest|(?:bundle exec )?rspec|(?:dotnet|swift|mix|composer) test|cargo (?:\S+ ){0,2}(?:test|nextest)|(?:\.\/)?(?:mvn|gradle)w? (?:.* )?(?:test|verify|check)|(?:npm|pnpm|yarn) (?:.* )?test\S*)(?: |$)/;
-/** These install what they run. */
+/** These tools install their own dependencies, so they need the network. */
 const INSTALLS_ITSELF = /^(?:tox|nox|pre-commit)(?: |$)/;
 
 const isLinter = (command: string): boolean => LINTER.test(program(command).join(' ')) && !writesFiles(command);
 
-/** Without `uv run` and the like, which would install: checks find the user's own environment on PATH. */
+/** Strips launchers such as `uv run`, which would install packages. Checks find the user's environment on PATH instead. */
 function unwrapped(command: string): string {
   return command
     .replace(
@@ -181,7 +181,7 @@ async function considerCommand<P extends Scripts>(detecting: Detecting<P>, step:
   if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !ASKS_REGISTRY.test(line))
     return;
   const here = detecting.checks.filter((check) => check.directory === directory);
-  // The usual command of a test runner stands for the same one with other reporting options.
+  // Treat commands as the same if they differ only in reporting and similar options.
   const essence = (text: string): string =>
     text.replaceAll(/ (?:-v+|-q|-B|--(?:verbose|workspace|no-fail-fast|batch-mode|offline|fail-at-end))(?= |$)/g, '');
   if (here.some((check) => essence(check.command) === essence(command))) return;
@@ -206,7 +206,7 @@ async function considerCommand<P extends Scripts>(detecting: Detecting<P>, step:
   else if (here.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
   else if (wrapped?.isFile !== true && !(await detecting.isInstalled(needed, directory))) reason ||= 'not installed';
   if (reason !== '') detecting.notRun.add(name, reason);
-  // A source of its own, so that a step which replaces another is a new check and not a regression of the old one.
+  // Include the tool in `source`, so that a step that replaces another counts as a new check rather than a regression.
   else
     detecting.add({
       name,
@@ -218,7 +218,7 @@ async function considerCommand<P extends Scripts>(detecting: Detecting<P>, step:
     });
 }
 
-/** A script of the repository or a target of its Makefile whose name says that it checks, with the text that it runs. */
+/** If the command runs a repository script or Makefile target whose name suggests a check, returns its purpose and text. */
 async function wrappedScript(
   argv: readonly string[],
   directory: string,
@@ -233,7 +233,7 @@ async function wrappedScript(
   return text === null ? null : { purpose, isFile, text: isFile ? text : recipes(text, name) };
 }
 
-/** The rule of a target, and those of its prerequisites. */
+/** Returns the recipes of a Makefile target and of its prerequisites. */
 function recipes(makefile: string, target: string): string {
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
   const wanted = new Set([target]);

@@ -1,22 +1,25 @@
 /**
- * Finds the imports of a JavaScript or TypeScript file without a compiler. It resolves and runs nothing, and reports a computed
- * specifier instead of guessing it.
+ * Finds the imports of a JavaScript or TypeScript file without a compiler. It does not resolve or run anything. A computed
+ * specifier is flagged rather than guessed.
  */
 import { lex, type Lexeme } from './js-lexer.ts';
 
 export interface Import {
   readonly specifier: string;
-  /** load: when the module is loaded. lazy: inside a function or block. path: a string that may be handed on. type: erased. */
+  /**
+   * `load` is imported when the module loads, `lazy` inside a function or block, and `type` is erased by the compiler. `path` is
+   * a relative path in a string, which the code may pass to another program.
+   */
   readonly kind: 'load' | 'lazy' | 'path' | 'type';
 }
 
 export interface ImportsOfFile {
   readonly imports: readonly Import[];
-  /** It imports by a name that only a run can tell. */
+  /** Whether some specifier is computed at run time. */
   readonly computed: boolean;
 }
 
-/** A longer file is data or a bundle: nothing in it is worth the time. */
+/** A larger file is probably data or a bundle, and is not scanned. */
 const FILE_CHARS_MAX = 1024 * 1024;
 
 export function importsOf(text: string): ImportsOfFile {
@@ -27,7 +30,7 @@ export function importsOf(text: string): ImportsOfFile {
 function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
   const imports: Import[] = [];
   let computed = false;
-  /** No clause ends between the current token and this one, so no token is scanned twice. */
+  /** How far the last search for `from` got. Later searches start there, so no token is scanned twice. */
   let scanned = 0;
   const at = (i: number): string => tokens[i]?.text ?? '';
   const isMark = (i: number, mark: string): boolean => tokens[i]?.kind === 'punctuator' && at(i) === mark;
@@ -56,7 +59,7 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
     });
   }
 
-  /** `() => require('x')`: a body without braces. */
+  /** Detects an arrow function body without braces, as in `() => require('x')`. */
   function inArrow(i: number): boolean {
     for (let j = i - 1; j > 0 && j > i - 40 && !(tokens[j]!.kind === 'punctuator' && /^[;{}]$/.test(at(j))); j -= 1)
       if (isMark(j, '=>')) return true;
@@ -71,19 +74,19 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
 
   function call(open: number, kind: Import['kind']): void {
     if (literal(open + 1, kind) || isMark(open + 1, ')')) return;
-    // `require(path.join(__dirname, 'x'))` is read by the rule for join; anything else is known to a run alone.
+    // `require(path.join(__dirname, 'x'))` is handled by the `join` rule. Any other expression is computed.
     const joins = tokens.slice(open + 1, open + 8).some((one) => one.text === '__dirname');
     if (!joins) computed = true;
   }
 
-  /** `join(__dirname, '..', 'fixtures', 'x.js')`: a file that is handed on, to a child process most often. */
+  /** Handles `join(__dirname, '..', 'fixtures', 'x.js')`, a path that is usually passed to a child process. */
   function joined(from: number): void {
     const parts: string[] = [];
     for (let i = from; isMark(i, ',') && tokens[i + 1]?.kind === 'string'; i += 2) parts.push(at(i + 1));
     if (parts.length > 0) add(`./${parts.join('/').replace(/^\.?\/+/, '')}`, 'path');
   }
 
-  /** `import a, { b } from 'x'`, `import 'x'`, `export * from 'x'`; `import x = require('x')` is read as a call. */
+  /** Handles `import a, { b } from 'x'`, `import 'x'` and `export * from 'x'`. `import x = require('x')` is handled as a call. */
   function clause(i: number, verb: string): void {
     if (verb === 'import' && tokens[i + 1]?.kind === 'string') {
       add(at(i + 1), 'load');
@@ -103,7 +106,7 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
   }
 }
 
-/** The strongest kind of each specifier. */
+/** Keeps one entry per specifier, with its strongest kind. */
 function unique(imports: readonly Import[]): Import[] {
   const order = { load: 0, lazy: 1, type: 2, path: 3 };
   const best = new Map<string, Import>();
@@ -114,7 +117,7 @@ function unique(imports: readonly Import[]): Import[] {
   return [...best.values()];
 }
 
-/** Null for a file that is too large to read. */
+/** Returns the tokens without comments, or null if the file is too large. */
 function codeOf(text: string): Lexeme[] | null {
   if (text.length > FILE_CHARS_MAX) return null;
   try {

@@ -1,4 +1,4 @@
-/** The repository's own checks: found, run, read. */
+/** Entry point for detecting a repository's checks, running them and parsing their output. */
 export { baselineActivity } from './baseline.ts';
 export { type Accepted, checkActivity, type CheckRules, type Examined } from './candidate.ts';
 export { type CheckActivities, Checks, type RunChecks, type TreeOfRun } from './checker.ts';

@@ -1,19 +1,20 @@
-/** Splits JavaScript or TypeScript into tokens with `js-tokens`, so that code can be told from comments, strings and regular expressions. */
+/** Tokenizes JavaScript or TypeScript with `js-tokens`, to distinguish code from comments, strings and regular expressions. */
 import jsTokens, { type Token as JsToken } from 'js-tokens';
 
 export interface Lexeme {
   /** A template without `${}` is a `string`. Otherwise each run of its text is a `template`, and the code between is lexed as code. */
   readonly kind: 'word' | 'number' | 'string' | 'template' | 'regex' | 'punctuator' | 'comment';
-  /** Strings, templates and regular expressions come without their delimiters; escapes are not decoded. */
+  /** Strings, templates and regular expressions exclude their delimiters. Escapes are not decoded. */
   readonly text: string;
   readonly line: number;
-  /** The number of `{` and `${` that are open around it. */
+  /** The number of enclosing `{` and `${`. */
   readonly depth: number;
 }
 
 /**
- * `js-tokens` reads plain JavaScript, where the slash in TypeScript's `a! / b` and in JSX's `</b>` and `} />` starts a regular expression
- * that swallows the rest of the line. It is given a copy with `@` in place of the character before such a slash.
+ * `js-tokens` handles only plain JavaScript. It would read the slash in TypeScript's `a! / b` and in JSX's `</b>` and `} />` as
+ * the start of a regular expression. It is therefore given a copy in which the character before such a slash is replaced with
+ * `@`.
  */
 const BEFORE_PLAIN_SLASH = /(?<=[\w$)\]])!(?= \/[ =])|<(?=\/[A-Za-z>])|(?<=\}) (?=\/>)/g;
 

@@ -1,4 +1,7 @@
-/** Matches the checks of a candidate with those of the baseline, and sorts what differs into violations and reasons for review. */
+/**
+ * Compares a candidate change's check verdicts with the baseline, and classifies the differences as violations, which reject the
+ * change, or as reasons for review.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
@@ -13,9 +16,12 @@ export type LandingRule = (
   mends: readonly string[],
 ) => readonly work.Violation[];
 
-/** A check of the run. `before` is null when the change adds it, and `after` when the change removes it. */
+/**
+ * One check's verdicts before and after the change. `before` is null if the change adds the check, and `after` is null if it
+ * removes it.
+ */
 export interface Compared {
-  /** Under the name that the check has now; its `spec` keeps the earlier name. */
+  /** `check` is the check's current name, while `spec` keeps the earlier name. */
   readonly before: Described | null;
   readonly after: Described | null;
 }
@@ -24,11 +30,14 @@ export interface Outcome {
   readonly compared: readonly Compared[];
   readonly violations: readonly work.Violation[];
   readonly review: readonly work.ReviewReason[];
-  /** Checks that cannot judge a change on this tree. */
+  /** Checks that give no meaningful result on this tree. */
   readonly unusable: readonly string[];
 }
 
-/** Applies the landing rule to the run's checks, following those that the change renames, adds or removes. */
+/**
+ * Applies the landing rule to the run's checks, tracking those that the change renames, adds or removes. `mends` names the
+ * failing checks that the change is required to fix.
+ */
 export class Judge {
   readonly unstable: readonly string[];
   readonly #baseline: readonly Described[];
@@ -85,7 +94,7 @@ export class Judge {
       const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.of(after, after.spec) : null;
       const isNew =
         problem !== null && !wasUnusable && (before === undefined || (await diagnosis.of(before, before.spec)) === null);
-      // New tests that need what the sandbox withholds may well pass for the user.
+      // New tests that need something that the sandbox withholds may pass for the user, so they are not violations.
       const isBlocked = isNew && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
       if (!isBlocked) violations.push(...found);
       if (problem !== null && (wasUnusable || isNew)) {
@@ -98,7 +107,7 @@ export class Judge {
           kind: 'unusable-check',
           detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
         });
-      // A check that gives results again is repaired, even if some of them are failures.
+      // A previously unusable check counts as repaired once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) violations.push(...this.#unmended(before, after));
     }
@@ -114,12 +123,12 @@ export class Judge {
 
   #regressions(before: Described, after: Verdict): readonly work.Violation[] {
     if (isSetAside(before)) return [];
-    // Failures that a crash used to hide are not this change's.
+    // Failures that were hidden by a crash in the baseline are not caused by this change.
     if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
     const unstable = [...this.unstable, ...(after.flaky ?? [])];
     const found = this.#rule([before], [after], unstable, []);
     if (found.length > 0 || !before.failing?.length || !after.failing?.length || unstable.includes(after.check)) return found;
-    // The counts do not show a new failure beside a repaired one.
+    // Compare failing tests by name too, because equal counts could hide a new failure behind a fixed one.
     const named = (verdict: Verdict, others: readonly string[]): Verdict => ({
       ...verdict,
       tests: Object.fromEntries([
@@ -135,7 +144,7 @@ export class Judge {
     return all.filter(({ rule }) => rule === 'not-mended');
   }
 
-  /** A failing step that was added to a script which passed turns that script red. */
+  /** Violations of a newly added check. Adding a failing step to a script that passed makes that script fail. */
   #ofAdded(after: Described): work.Violation[] {
     const steps = this.#baseline.filter(({ spec }) => spec.source === after.spec.source);
     if (after.status === 'green' || steps.length === 0 || steps.some(({ status }) => status !== 'green')) return [];

@@ -1,11 +1,11 @@
-/** Finds the JUnit XML reports that one run of a check writes. A report that was there before it started does not count. */
+/** Finds and reads the JUnit XML reports that one run of a check writes. Reports that existed before it started are ignored. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { type Named, reportOf, type TestReport } from './parse/tests.ts';
 import { watchFiles } from './written-files.ts';
 
-/** Reports hold the output of every test; a larger one would not fit into memory beside its parsed form. */
+/** Reports contain every test's output. A larger one would not fit in memory together with its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
 
 const CONVENTIONS: readonly (readonly [buildFile: RegExp, reports: string])[] = [
@@ -13,10 +13,10 @@ const CONVENTIONS: readonly (readonly [buildFile: RegExp, reports: string])[] = 
   [/^(?:build|settings)\.gradle(?:\.kts)?$/, '**/build/test-results/**/*.xml'],
 ];
 
-/** null: the check names no report and wrote none in a conventional place. */
+/** Null if the check configures no report and wrote none in a conventional location. */
 export type Reports = TestReport | { readonly problem: string } | null;
 
-/** Call it before the check starts, and the function that it returns once the check has ended. */
+/** Call this before the check starts, and call the returned function after it ends. */
 export async function watchReports(spec: work.CheckSpec, clone: string): Promise<() => Promise<Reports>> {
   const directory = join(clone, spec.directory);
   const patterns = spec.junit === undefined ? await conventionalPatterns(spec, directory) : [spec.junit];

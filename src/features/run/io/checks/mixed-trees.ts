@@ -1,4 +1,7 @@
-/** Trees that hold some files of a change and leave out others. They are written to the object store, and no ref leads to them. */
+/**
+ * Builds git trees that contain only some of a change's files, so that verification can run checks on them. The trees are written
+ * to the object store, but no ref points to them.
+ */
 import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,11 +20,11 @@ export interface ChangedFile {
   readonly path: string;
   readonly before: FileVersion | null;
   readonly after: FileVersion | null;
-  /** For an added file that git takes for a renamed one: the file that it was. */
+  /** For an added file that git detects as a rename, the version of the original file. */
   readonly renamedFrom?: FileVersion;
 }
 
-/** Hand-written files are far smaller; a larger one is taken whole. */
+/** A larger file is not read as text, and can only be included or left out as a whole. Hand-written files are far smaller. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
 export class Trees {
@@ -44,7 +47,7 @@ export class Trees {
     return (await readCommit(this.#io, commit, this.#git)).tree;
   }
 
-  /** A renamed file appears twice: removed and added. */
+  /** Lists the changed files. A renamed file appears twice, as removed and as added. */
   async changes(from: string, to: string): Promise<ChangedFile[]> {
     const fields = (await gitOk(this.#io, ['diff-tree', '-r', '-z', '--raw', '-M', from, to], this.#git)).split('\0');
     const changes: ChangedFile[] = [];
@@ -59,7 +62,7 @@ export class Trees {
     return changes;
   }
 
-  /** Reads many files with one process, for `text`. */
+  /** Loads many files with one git process, so that `text` can return them. */
   async load(versions: readonly (FileVersion | null | undefined)[]): Promise<void> {
     const regular = versions.flatMap((version) => (version?.mode.startsWith('100') === true ? [version.sha] : []));
     const wanted = [...new Set(regular)].filter((sha) => !this.#texts.has(sha));
@@ -75,7 +78,7 @@ export class Trees {
     }
   }
 
-  /** null unless it is a loaded regular file of at most 4 MiB. */
+  /** Returns null unless the version is a regular file of at most 4 MiB that was passed to `load`. */
   text(version: FileVersion | null | undefined): string | null {
     return this.#texts.get(version?.sha ?? '') ?? null;
   }
@@ -84,7 +87,7 @@ export class Trees {
     return { mode, sha: await gitOk(this.#io, ['hash-object', '-w', '--no-filters', '--stdin'], { ...this.#git, stdin: text }) };
   }
 
-  /** `tree` with these files replaced, added or, for null, removed. */
+  /** Returns `tree` with the given files replaced or added, or removed where the value is null. */
   async edited(tree: string, files: ReadonlyMap<string, FileVersion | null>): Promise<string> {
     if (files.size === 0) return tree;
     const options = { ...this.#git, index: join(this.#git.cwd, `mixed-${randomUUID()}.index`) };

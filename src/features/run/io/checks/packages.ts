@@ -1,4 +1,4 @@
-/** A repository's JavaScript packages and their package manager. */
+/** Finds a repository's JavaScript packages and determines their package manager, for check detection. */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Buildable, entryPoints } from './built-packages.ts';
@@ -8,9 +8,9 @@ import type { Tree } from './tree.ts';
 
 export interface PackageManager {
   readonly name: 'npm' | 'pnpm' | 'yarn' | 'bun';
-  /** From the `packageManager` field; '' when nothing names one. */
+  /** From the `packageManager` field, or '' if there is none. */
   readonly version: string;
-  /** What told it: `package-lock.json`, `packageManager`, `default`. */
+  /** How it was determined: a lock file, the `packageManager` field, or `package.json` for the default. */
   readonly source: string;
   readonly found: boolean;
 }
@@ -18,11 +18,11 @@ export interface PackageManager {
 export interface Package extends Buildable {
   readonly needsInstall: boolean;
   readonly packageManager: string;
-  /** Part of the workspace at the top, so that its links and lock file are there. */
+  /** Whether it is a member of the root workspace, which then has its installed packages and lock file. */
   readonly member: boolean;
 }
 
-/** The package at the top first, then its workspace members, then packages elsewhere with a lock file of their own. */
+/** Returns the root package first, followed by its workspace members and the packages that have their own lock file. */
 export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: string[]): Promise<Package[]> {
   const globs: string[] = [];
   const root = await packageAt('', false);
@@ -122,7 +122,7 @@ export function installCommand(manager: PackageManager): string {
     : `npm install --global ${manager.name}@${manager.version}`;
 }
 
-/** The first package directory whose dependencies are declared and nowhere installed. */
+/** Returns the first package directory whose dependencies are declared but not installed, or null. */
 export async function withoutDependencies(
   top: string,
   packages: readonly Package[],
@@ -137,7 +137,7 @@ export async function withoutDependencies(
   return null;
 }
 
-/** Workspace globs: `*` within a name, `**` across. */
+/** Matches a workspace glob, where `*` matches within a name and `**` across directories. */
 function matches(glob: string, directory: string): boolean {
   const pattern = glob
     .replaceAll(/^\.\/|\/+$/g, '')

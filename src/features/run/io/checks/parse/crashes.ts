@@ -1,14 +1,15 @@
-/** Tests that never ran because their file or package did not compile or load, out of what a runner printed. */
+/** Finds, in a test runner's output, the files and packages whose tests never ran because they failed to compile or load. */
 import { lines } from './text.ts';
 
 const UNLOADABLE = ': its tests did not compile or load';
 const SCRIPT = /^[^\s>]+\.[cm]?[jt]sx?$/;
 
-/** One finding for each such file or package, sorted. */
+/** Returns one finding per such file or package, sorted. */
 export function readLoadFailures(text: string): string[] {
   const found = new Set<string>();
   let jestFile = '';
-  // node:test reports a file that throws as a failing test. A file of bare assertions fails in the same way, and it did run.
+  // node:test reports a file that throws as a failing test. A file of top-level assertions fails in the same way, although it did
+  // run.
   const isAssertion = /\bERR_ASSERTION\b/.test(text);
   for (const line of lines(text)) {
     jestFile = /^FAIL\s+(\S+)/.exec(line)?.[1] ?? jestFile;
@@ -29,7 +30,7 @@ export function isLoadFailure(finding: string): boolean {
   return finding.endsWith(UNLOADABLE);
 }
 
-/** The first error of a compiler or an interpreter, with its place; '' when there is none. */
+/** Returns the first compiler or interpreter error with its location, or '' if there is none. */
 export function compileError(text: string): string {
   const rust = /^(error(?:\[E\d+\])?: .{1,300})\n\s*--> (\S+)/m.exec(text);
   if (rust !== null) return `${rust[2]}: ${rust[1]}`;

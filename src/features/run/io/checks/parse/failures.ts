@@ -1,7 +1,10 @@
-/** Names of failing tests, for runners that print no others. With them, a new failure cannot hide behind a repaired one. */
+/**
+ * Extracts the names of failing tests from runners that do not name passing ones. The names prevent a new failure from hiding
+ * behind a fixed one.
+ */
 import { lines } from './text.ts';
 
-/** As many as a verdict keeps. With more, only their number is compared. */
+/** The most names that a verdict stores. With more failures, only their count is compared. */
 const FAILURES_MAX = 2_000;
 const NAME_MAX = 500;
 
@@ -16,7 +19,7 @@ const FAILURE = [
 const MOCHA_FAILURE = /^ {2}\d+\) (.*)$/;
 const MOCHA_DEPTH_MAX = 16;
 
-/** Sorted, each name once; empty when the output names none or too many. */
+/** Returns sorted, unique names. Empty if the output has none or too many. */
 export function readFailures(text: string): string[] {
   const found = new Set<string>();
   let isMochaList = false;

@@ -1,21 +1,24 @@
 /**
- * Diagnostics out of what a compiler or linter printed, as `path: message`: no line numbers (an edit above moves them), sorted,
- * repeated as often as they occur, so that "one finding more" is a comparison of lists.
+ * Extracts diagnostics from compiler or linter output as `path: message`. Line numbers are removed, because unrelated edits shift
+ * them. The list is sorted and keeps duplicates, so comparing two lists reveals an additional finding.
  */
 import { indentation, lines } from './text.ts';
 
-/** More findings than this are cut: a tree with so many is told apart by its exit code and its counts of these. */
+/** Findings beyond this are dropped. Such a tree is compared only by its exit code and the findings that were kept. */
 const FINDINGS_MAX = 50_000;
 const MESSAGE_MAX = 400;
 
-/** A path as tools print it: no spaces at its ends, with a dot or a slash, and not a clock time. */
+/** A path as tools print it: no leading or trailing spaces, and no colons, brackets or quotes. */
 const PATH = /^(?:\.{0,2}\/)?[^\s:()[\]"'`<>|]+(?: [^\s:()[\]"'`<>|]+)*$/;
 
 export function readFindings(text: string): string[] {
   const found: string[] = [];
-  /** eslint stylish, xo, standard --verbose: a path alone on its line, findings indented below. */
+  /**
+   * The current file, for formats that print a path on its own line with indented findings below (eslint stylish, xo, standard
+   * --verbose).
+   */
   let file = '';
-  /** rustc, clippy and oxlint say the message first and the place on the next lines. */
+  /** The pending message, for tools that print it before its location (rustc, clippy, oxlint). */
   let message = '';
   for (const line of lines(text)) {
     if (found.length >= FINDINGS_MAX) break;
@@ -63,7 +66,7 @@ export function readFindings(text: string): string[] {
       add(biome[1]!, biome[2]!);
       continue;
     }
-    // Formatters list files: prettier, ruff and black; oxfmt adds a time.
+    // Formatters (prettier, ruff, black) list only file names. oxfmt appends a duration.
     const unformatted =
       /^\[(?:warn|error)\] (\S.*)$/.exec(line) ??
       /^[Ww]ould reformat:? (\S.*)$/.exec(line) ??

@@ -1,4 +1,4 @@
-/** Reading what checks print. */
+/** Entry point for parsing the output of checks into test results and findings. */
 export { readFindings } from './findings.ts';
 export { type Output, read, type Reading, readNow } from './reading.ts';
 export { plain, relative } from './text.ts';

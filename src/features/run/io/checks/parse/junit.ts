@@ -1,9 +1,9 @@
-/** Test cases out of a JUnit XML report, as Surefire, Gradle, pytest, node:test, vitest and others write it. */
+/** Parses the test cases in a JUnit XML report, as written by Surefire, Gradle, pytest, node:test, vitest and others. */
 import { SaxesParser } from 'saxes';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { Named } from './tests.ts';
 
-/** Names are `suite > class > case`. Throws when the text is not well-formed XML, as a report that was cut short is not. */
+/** Names have the form `suite > class > case`. Throws if the XML is malformed, as with a truncated report. */
 export function readJunit(xml: string): Named[] {
   const named: Named[] = [];
   const suites: string[] = [];
@@ -16,7 +16,8 @@ export function readJunit(xml: string): Named[] {
       const isSkipped = /^(?:skipped|disabled|notrun)$/.test(attributes.status ?? '');
       open = { name: [...above, attributes.name ?? '(unnamed)'].join(' > '), state: isSkipped ? 'skip' : 'pass' };
     } else if (open === null) return;
-    // Surefire's `flakyFailure` is a try that a later one made good. node:test gives a failing to-do test both elements.
+    // `skipped` takes precedence, because node:test gives a failing to-do test both `skipped` and `failure`. Surefire's
+    // `flakyFailure` is ignored, because a retry passed.
     else if (tag === 'skipped') open.state = 'skip';
     else if ((tag === 'failure' || tag === 'error') && open.state !== 'skip') open.state = 'fail';
   });

@@ -1,4 +1,4 @@
-/** The thread that reads long output; see reading.ts. */
+/** The worker thread that parses long check output off the host's event loop. See reading.ts. */
 import { parentPort } from 'node:worker_threads';
 import { type Output, readNow } from './reading.ts';
 

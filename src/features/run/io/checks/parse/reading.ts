@@ -1,6 +1,7 @@
 /**
- * Reading output without holding up the host: short output is read at once, long output on a thread of its own, because eight
- * megabytes of test names take half a second. The thread is started on first need, kept, and never keeps the process alive.
+ * Parses check output without blocking the host. Short output is parsed inline. Long output goes to a worker thread, because 8 MB
+ * of test names take half a second. The worker is started on first use and reused, and does not keep the process alive while
+ * idle.
  */
 import { Worker } from 'node:worker_threads';
 import type { work } from '../../../../../core/contracts/index.ts';
@@ -14,19 +15,19 @@ import { plain, relative } from './text.ts';
 export interface Output {
   readonly stdout: Uint8Array;
   readonly stderr: Uint8Array;
-  /** Private directories whose paths are taken out. */
+  /** Temporary directories whose paths are stripped from the output. */
   readonly directories: readonly string[];
   readonly kind: work.CheckSpec['kind'];
 }
 
 export interface Reading extends TestReport {
-  /** Of a test runner: the files and packages whose tests did not compile or load. */
+  /** Compiler or linter diagnostics. For a test runner, the files and packages whose tests did not compile or load. */
   readonly findings: readonly string[];
-  /** The text without colours and private paths; its middle left out above 256 KiB. */
+  /** The output without colours and temporary paths. Above 256 KiB, the middle is omitted. */
   readonly text: string;
 }
 
-/** Some 4 ms of reading. */
+/** Parsing this much takes about 4 ms. */
 const AT_ONCE_BYTES = 64 * 1024;
 const KEPT_CHARS = 256 * 1024;
 
@@ -62,7 +63,7 @@ export function read(output: Output): Promise<Reading> {
     last += 1;
     waiting.set(last, { output, resolve });
     thread ??= start();
-    thread.ref(); // an answer is owed
+    thread.ref(); // keep the process alive until the result arrives
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread, not a window
     thread.postMessage({ id: last, output });
   });
@@ -79,7 +80,7 @@ function start(): Worker {
     waiting.delete(id);
     if (waiting.size === 0) worker.unref();
   });
-  // Out of memory, or no threads here: what is owed is read on this thread after all.
+  // If the worker fails (out of memory, or threads are unavailable), the `exit` handler parses the pending output on this thread.
   worker.on('error', () => undefined);
   worker.on('exit', () => {
     if (thread === worker) thread = null;
