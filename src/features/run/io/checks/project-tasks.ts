@@ -1,16 +1,19 @@
-/** The commands behind the task runners of Python projects, so that `tox -e lint` in a workflow can be run without tox's own installs. */
+/**
+ * Extracts the commands behind the Python task runners tox and poe, so that a CI step such as `tox -e lint` can run without tox
+ * installing anything.
+ */
 import { posix } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { table } from '../../adapters/environment/install/files.ts';
 import { program } from './script.ts';
 import type { Tree } from './tree.ts';
 
-/** Bounds the depth of tasks that name each other. */
+/** Limits the number of poe tasks read, and with it the depth of references between them. */
 const TASKS_MAX = 500;
-/** What a bare `tox` or a matrix of environments is taken to include. */
+/** The static-analysis environments that are selected when `tox` is run without an explicit list. */
 const STATIC_ENVIRONMENT = /^(?:lint|style|typing|types?|typecheck|mypy|pyright|flake8|ruff|pep8)$/;
 
-/** null when the command starts no task runner, or names no task that can be read. */
+/** Returns null if the command does not start a task runner, or names no task that can be read. */
 export async function taskCommands(command: string, directory: string, tree: Tree): Promise<string[] | null> {
   const [name, ...rest] = program(command);
   if (name !== 'tox' && name !== 'poe') return null;
@@ -40,11 +43,11 @@ async function readTools(text: string | null): Promise<Readonly<Record<string, u
   try {
     return table((await import('smol-toml')).parse(text ?? '').tool);
   } catch {
-    return {}; // the tools that read the file report its error
+    return {}; // the tools that read the file will report its syntax error
   }
 }
 
-/** In a sequence, a plain string names another task. Each task is followed once. */
+/** Flattens a poe task into commands. In a sequence, a plain string names another task. Each task is followed only once. */
 function poeTask(task: unknown, unvisited: Map<string, unknown>): string[] {
   if (typeof task === 'string') return [task];
   const { cmd, ref, sequence = task } = table(task);

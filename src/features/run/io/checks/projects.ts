@@ -1,9 +1,9 @@
-/** Finds the projects among a repository's files, and names their files and checks. */
+/** Locates the projects among a repository's files, and builds the paths and names used for their checks. */
 
-/** More packages than this in one repository are named in a note instead of being checked one by one. */
+/** Packages beyond this number are not checked individually. */
 export const PACKAGES_MAX = 64;
 
-/** Directories that hold one of these files, without those below another such directory: the top of each project. */
+/** Returns the project roots: directories that contain one of the files in `names` and are not inside another such directory. */
 export function projects(files: ReadonlySet<string>, names: readonly string[]): string[] {
   const found = [...files]
     .filter(
@@ -19,7 +19,10 @@ export function projects(files: ReadonlySet<string>, names: readonly string[]): 
   return tops.slice(0, PACKAGES_MAX);
 }
 
-/** `./...` stops at a nested module, and matches nothing beside a lone go.work, so each module with tests is checked by itself. */
+/**
+ * Returns the Go modules to check. `./...` stops at nested modules and matches nothing beside a lone go.work, so each module with
+ * tests gets its own check.
+ */
 export function goModules(files: ReadonlySet<string>): string[] {
   const tops = projects(files, ['go.mod']);
   const side = /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;

@@ -1,4 +1,7 @@
-/** The checks of a tree other than the one that the run detected them in, and which of them continue which earlier check. */
+/**
+ * Detects checks again in a later tree of a run, since a change can add, rename or remove them, and matches each earlier check
+ * with its successor.
+ */
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -9,14 +12,14 @@ import { WORKFLOW } from './workflows.ts';
 
 const SCRIPT = /(?:^|\/)package\.json scripts\./;
 const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
-const TEXT_BYTES_MAX = 4 * 1024 * 1024; // as for a tree that is read from git
+const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
 
-/** False for a check that the user, a task or a goal names: its command is the same on every tree. */
+/** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
 export function isDetected({ source }: work.CheckSpec): boolean {
   return SCRIPT.test(source) || OTHER.test(source) || WORKFLOW.test(source);
 }
 
-/** The checks that `tree` defines, then those of `checks` that were not detected. */
+/** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
 export async function checksOfTree(
   checks: readonly work.CheckSpec[],
   tree: Tree,
@@ -31,13 +34,13 @@ export async function checksOfTree(
   return [...found.checks.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
 }
 
-/** A fresh checkout as a tree. It follows no links. */
+/** Exposes a fresh checkout as a `Tree`. Does not follow links. */
 export async function treeOnDisk(directory: string): Promise<Tree> {
   const treeFiles: string[] = [];
   for (const open = ['']; open.length > 0;) {
     const below = open.pop()!;
     const entries = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
-    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // a submodule
+    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // skip a submodule
     for (const entry of entries) {
       if (!entry.isDirectory()) treeFiles.push(below + entry.name);
       else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
@@ -54,7 +57,7 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
   };
 }
 
-/** From strict to loose: the same check, a script that was renamed, a part of a script that was replaced, both. */
+/** Matching keys, from strict to loose: the same check, a renamed script, a replaced part of a script, and both. */
 const LIKENESS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ name, command }) => `${name}\0${command}`,
   ({ command, directory }) => `${command}\0${directory}`,
@@ -63,7 +66,7 @@ const LIKENESS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ source, kind, directory }) => `${source.replace(/ scripts\..*/, '')}\0${kind}\0${directory}`,
 ];
 
-/** The check of `later` that continues each check of `earlier`, by the earlier name. A check that was removed has none. */
+/** Maps the name of each check in `earlier` to its successor in `later`. A removed check has no entry. */
 export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
   const found = new Map<string, work.CheckSpec>();
   const left = [...later];

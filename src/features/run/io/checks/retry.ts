@@ -1,24 +1,33 @@
-/** Verdicts that are fit to blame a change: a failure is repeated in a fresh checkout first, and only steady results are cached. */
+/**
+ * Reruns failing checks to separate real failures from flaky ones. A failure that would count against a change is first repeated
+ * in a fresh checkout, and only stable results are cached.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
 import { testsIn, type Verdict } from './verdicts.ts';
 
 export interface SteadyRequest extends Request {
-  /** Names that disagreed between two runs of the baseline. */
+  /** Checks and tests whose results differed between two runs of the baseline. */
   readonly unstable: readonly string[];
-  /** True when this verdict would count against the change. `checks`: all checks of the tree. */
+  /** Whether this verdict would count against the change. `checks` lists all checks of the tree. */
   readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
-  /** The verdict that a check is compared with. An unstable test that passed there and fails now is repeated until it passes. */
+  /**
+   * Returns the verdict to compare a check with. An unstable test that passed there but fails now is rerun, up to
+   * `UNSTABLE_RUNS_MAX` times.
+   */
   readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
 }
 
-/** The second one is used only when the first retry failed in other tests than the first run. */
+/** The second retry is used only if the first one failed in different tests than the original run. */
 const RETRIES_MAX = 2;
-/** A test that fails half the time fails this many runs in a row for 3 % of the changes. */
+/** A test that fails half the time fails five runs in a row for only 3 % of changes. */
 export const UNSTABLE_RUNS_MAX = 5;
 
-/** A verdict's `flaky` names what failed in one run and passed in another, and `persistent` what is unstable and never passed. */
+/**
+ * Runs checks with retries. In each verdict, `flaky` lists what failed in one run and passed in another, and `persistent` lists
+ * unstable tests that never passed.
+ */
 export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRequest, io: ActivityIo): Promise<Measured> {
   const first = await measureForRun(checks, of, request, io);
   const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
@@ -56,7 +65,7 @@ export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRe
   return { ...first, results };
 }
 
-/** A failure that another run left in the cache may have had a passing cause, so that check runs again. */
+/** Runs the checks, repeating any whose cached failure came from another run, since its cause may have been transient. */
 async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
   const found = await checks.measure(of, request, io);
   const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
@@ -78,14 +87,16 @@ async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io
   return { ...found, results };
 }
 
-/** Findings and compile errors are the same every time, and a time-out would take as long again. */
+/**
+ * Whether a failure may be flaky. Findings and compile errors are deterministic, and repeating a timeout would take just as long.
+ */
 function mayBeChance(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.confirmed === true || verdict.status === 'timed-out') return false;
   if (verdict.status === 'unavailable') return verdict.exitCode === null;
   return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
 }
 
-/** The last run, with what the earlier ones add to it. */
+/** Returns the last verdict, marked `flaky` or `confirmed` according to the earlier runs. */
 function combined(runs: readonly Verdict[]): Verdict {
   const last = runs.at(-1)!;
   if (runs.length === 1) return last;
@@ -98,7 +109,7 @@ function combined(runs: readonly Verdict[]): Verdict {
   return { ...last, confirmed: true };
 }
 
-/** The unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */
+/** Returns the unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */
 function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unstable: readonly string[]): string[] {
   const first = runs[0]!;
   if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];

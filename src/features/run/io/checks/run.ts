@@ -1,6 +1,6 @@
 /**
- * One check on one checkout: it starts the command without network, within bounds, and reads a verdict from its exit and its
- * output. Whether that verdict lets a change land is decided elsewhere.
+ * Runs one check in one checkout, without network and within limits, and derives a verdict from its exit status and output.
+ * Whether that verdict lets a change land is decided elsewhere.
  */
 import { readdir } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
@@ -19,13 +19,13 @@ import { watchSarif, withScan } from './sarif-reports.ts';
 import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {
-  /** The clone; checks run inside it and may write there. */
+  /** The clone. Checks run inside it and may write to it. */
   readonly directory: string;
-  /** The user's tree, for what is installed in it. */
+  /** The user's working tree, which provides the installed dependencies. */
   readonly source: string;
   /** TMPDIR and caches of this checkout. */
   readonly temp: string;
-  /** Variables and directories that lead to dependencies which were installed for this tree. */
+  /** The variables and directories of dependencies that were installed for this tree. */
   readonly dependencies?: { readonly env: Readonly<Record<string, string>>; readonly directories: readonly string[] };
 }
 
@@ -37,22 +37,22 @@ export interface RunCheck {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly passEnv: readonly string[];
   readonly signal: AbortSignal;
-  /** False for checks; a user's `setup` line may fetch what it names. */
+  /** False for checks. True for the user's `setup` command, which may download. */
   readonly network?: boolean;
 }
 
-/** Read for verdicts: names of some 100,000 tests. When a check prints more, its counts decide. */
+/** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
 const READ_BYTES_MAX = 8 * 1024 * 1024;
-/** A check that prints more is broken, or breaks the disk. */
+/** A check that prints more than this is stopped, since it is broken or would fill the disk. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const TAIL_BYTES = 4096;
 const CAUSE_MAX = 500;
-/** A program that cannot start says so at once. */
+/** Only the start of the output is searched for the cause, since a program that cannot start reports that immediately. */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
 const NOT_FOUND = ': not found; install it or the dependencies that provide it';
 
-/** The name of the program whose absence kept a check from running; null for any other verdict. */
+/** Returns the name of the missing program that kept a check from running, or null for any other verdict. */
 export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
   const name = status === 'unavailable' && cause.endsWith(NOT_FOUND) ? cause.slice(0, -NOT_FOUND.length) : '';
   return /^\S+$/.test(name) ? name : null;
@@ -70,7 +70,7 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
     reports === null || 'problem' in reports
       ? await verdictOf(spec, result, reading, checkout)
       : await verdictOf(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
-  // Tests print all kinds of things, so only a declared report counts beside them.
+  // Test output can contain anything, so a check that runs tests is read as SARIF only if it declares a report.
   const hasTests = plain.tests !== null || plain.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await newScan(result);
   const verdict = scan === null ? plain : withScan(plain, scan);
@@ -78,14 +78,14 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
     const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
     return { ...verdict, ...failing, output, clues: cluesIn(reading.text) };
   }
-  // Without its report, nothing shows that the tests ran.
+  // Without the expected JUnit report, there is no evidence that the tests ran.
   const missing = reports !== null && 'problem' in reports;
   return missing
     ? { ...verdict, output, status: 'unavailable', cause: reports.problem.slice(0, CAUSE_MAX) }
     : { ...verdict, output };
 }
 
-/** A shell line in the checkout: a check, or the user's `setup`. */
+/** Runs a shell command in the checkout: a check, or the user's `setup` command. */
 export async function start(
   command: string,
   directory: string,
@@ -107,7 +107,7 @@ export async function start(
   const sites = options.sandbox === 'full' ? language.editableSites : [];
   const prelude = hook === null ? '' : installHookCommand(hook, sites);
   const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
-  // A setup line may have to log in to a registry.
+  // A setup command may have to log in to a registry.
   const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
   return options.exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
@@ -120,13 +120,13 @@ export async function start(
       writable: [checkout.directory, checkout.temp],
       ...(readable.length === 0 ? {} : { layers, readable }),
       network: options.network ?? false,
-      home: env.HOME!, // older tools keep state there: nyc, coverage, browsers
+      home: env.HOME!, // older tools keep state in HOME: nyc, coverage, browsers
     },
     signal: options.signal,
   });
 }
 
-/** Reads a verdict out of an ended process. Exported for tests with recorded output. */
+/** Derives a verdict from a finished process. Exported for tests with recorded output. */
 export async function verdictOf(
   spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
   result: Pick<ExecResult, 'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'>,
@@ -137,7 +137,7 @@ export async function verdictOf(
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
-    // Where the middle of the output is missing, so are names: only the summary at the end can be trusted.
+    // Truncated output has lost test names, so only the summary counts at its end can be trusted.
     tests: result.truncated ? null : reading.tests,
     counts: reading.counts,
     findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : reading.findings,
@@ -162,7 +162,8 @@ export async function verdictOf(
   }
   if (result.ended === 'output-limit')
     return { ...as('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
-  // Nobody but the kernel or a person kills a check: what it said until then is no verdict, and none is remembered.
+  // A check that was killed, by a resource limit, the kernel or a person, has no meaningful result. Mark it unavailable, which is
+  // never cached.
   if (result.ended === 'over-limit') return { ...as('unavailable', result.error), exitCode: null };
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9)
     return {
@@ -190,7 +191,7 @@ export async function verdictOf(
   return as('red', crash || failures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
 }
 
-/** Why the check itself, rather than what it looks at, is at fault; null when it ran. */
+/** Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. */
 async function cannotRun(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
   exitCode: number | null,
@@ -236,7 +237,7 @@ async function cannotRun(
   const script =
     /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ?? /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
   if (script !== null) return `package.json has no script ${script[1]}`;
-  // The file that node was told to run, not one that it needs later.
+  // An empty require stack means that Node's entry file is missing, rather than a later import.
   const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
   if (entry !== null) return `${entry[1]} does not exist`;
   const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text);
@@ -254,7 +255,7 @@ async function cannotRun(
   return null;
 }
 
-/** Whether Python finds it from that directory. */
+/** Whether Python would find the module in that directory. */
 async function hasModule(directory: string, name: string): Promise<boolean> {
   const there = await readdir(directory).catch((): string[] => []);
   return there.includes(name) || there.includes(`${name}.py`);
@@ -269,7 +270,10 @@ async function installed(clone: string, directory: string, name: string): Promis
 
 const FAILURES_NAMED = 2;
 
-/** The names of the first tests that fail, without the suites around them; '' where nothing passes: then the error says more. */
+/**
+ * Names the first failing tests, omitting suites that fail only because of them. Returns '' if no test passed, since the error
+ * message is then more useful.
+ */
 function failures(tests: work.CheckVerdict['tests']): string {
   if (!Object.values(tests ?? {}).includes('pass')) return '';
   const failed = Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
@@ -280,11 +284,11 @@ function failures(tests: work.CheckVerdict['tests']): string {
     : `fails: ${named.join('; ')}${own.length > named.length ? `; and ${own.length - named.length} more` : ''}`;
 }
 
-/** The first line that says what went wrong, for one-line reports. */
+/** Returns the first line that describes an error, for one-line reports. */
 function firstError(text: string): string {
   const line = text.split('\n').find(
     (each) =>
-      // A test that passes may be called "returns an Error".
+      // Skip passing tests, whose names may contain words like "Error".
       (!/^\s*(?:✔|✓|√|ok )/.test(each) &&
         /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(each.slice(0, 1000))) ||
       /^\s*(?:✖|✕|×) /.test(each),
@@ -294,7 +298,7 @@ function firstError(text: string): string {
 
 function tail(text: string): string {
   const bytes = Buffer.from(text.trimEnd(), 'utf8');
-  // A cut inside a character leaves a replacement mark at the front: drop it.
+  // Truncating inside a character leaves replacement characters at the start, so drop them.
   return bytes.length <= TAIL_BYTES
     ? bytes.toString('utf8')
     : bytes

@@ -1,6 +1,6 @@
 /**
- * Why a check may fail inside Skein and pass for the user. Each cause needs two things: an error in the check's output, and a fact
- * about this machine that fits it. Nothing is run and no connection is opened.
+ * Diagnoses why a check fails inside Skein although it may pass for the user. Each diagnosis requires both an error line in the
+ * check's output (a "clue") and a matching fact about this machine. Nothing is run and no connection is opened.
  */
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, extname, isAbsolute, join } from 'node:path';
@@ -13,16 +13,16 @@ export interface Surroundings {
   readonly repository: string;
   readonly sandbox: work.RunSpec['sandbox'];
   readonly access: work.Access | undefined;
-  /** Variables that the user has and checks do not get. */
+  /** Environment variables that the user has but checks do not receive. */
   readonly withheld: readonly string[];
-  /** Ignored files of the user's tree; directories end in `/`. */
+  /** Lists the git-ignored files in the user's tree. Directories end in `/`. */
   readonly ignored: () => Promise<readonly string[]>;
 }
 
 const REFUSED = /ECONNREFUSED|connection refused|could ?n[o']t connect|failed to connect|connect call failed/i;
 const OFFLINE =
   /EAI_AGAIN|ENOTFOUND|ENETUNREACH|network is unreachable|failure in name resolution|could(?: not|n't) resolve host|UnknownHostException|dial (?:tcp|udp):? lookup|failed to lookup address|name or service not known/i;
-/** The sandbox of macOS denies a read or a write with EPERM. */
+/** The macOS sandbox denies reads and writes with EPERM. */
 const READ_ONLY =
   process.platform === 'darwin'
     ? /\bE(?:ROFS|PERM)\b|read-only file system|operation not permitted/i
@@ -32,12 +32,15 @@ const MISSING =
 const UNSET =
   /KeyError|not (?:set|defined|present)|unset|unbound|undefined|required|must be|missing|environ|getenv|process\.env/i;
 const CLUE = new RegExp([REFUSED, OFFLINE, READ_ONLY, MISSING, UNSET].map(({ source }) => source).join('|'), 'i');
-/** A test that passes may be called "reports a missing file". */
+/** Lines of passing tests are skipped, because a test may be named "reports a missing file". */
 const PASSING = /^\s*(?:[✔✓√▶]|ok\b|--- PASS|=== RUN|PASSED\b|# Subtest)|\bPASSED\b|\.\.\. ok$/;
 const CLUES_MAX = 60;
 const CLUE_CHARS_MAX = 400;
 
-/** The lines of a failed check's output that `causeOutsideCode` reads: the first and the last ones. */
+/**
+ * Extracts the lines of a failed check's output that `causeOutsideCode` examines. If there are too many, keeps the first and last
+ * ones.
+ */
 export function cluesIn(output: string): string[] {
   const found = lines(output).flatMap((line) =>
     CLUE.test(line) && !PASSING.test(line) ? [line.trim().slice(0, CLUE_CHARS_MAX)] : [],
@@ -46,7 +49,7 @@ export function cluesIn(output: string): string[] {
   return unique.length <= CLUES_MAX ? unique : [...unique.slice(0, CLUES_MAX / 2), ...unique.slice(-CLUES_MAX / 2)];
 }
 
-/** null when nothing shows that Skein's environment is the cause. */
+/** Returns null if nothing indicates that Skein's environment is the cause. */
 export async function causeOutsideCode(clues: readonly string[], around: Surroundings): Promise<Cause | null> {
   if (clues.length === 0) return null;
   for (const find of [localService, readOnlyPath, submodule, ignoredFile, hiddenFile, variable, network]) {
@@ -72,13 +75,13 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   const named = [...refused.matchAll(/(?:(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1\]?)(?::|', )|\bport[ =])(\d{2,5})\b/gi)];
   const port = named.find((match) => listening.includes(match[1]!))?.[1];
   if (port !== undefined) return reaching(port, `the service on port ${port} of this machine`);
-  // Python's sockets do not say where they connect to.
+  // Python's socket errors do not include the address.
   const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
   if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111/.test(refused)) return null;
   return reaching('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
 }
 
-/** From the kernel's tables. Only Linux has them, and only there is loopback cut off. */
+/** Reads the listening ports from /proc. Only Linux has it, and only there does the sandbox block loopback. */
 async function listeningPorts(): Promise<string[]> {
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => '')));
   const rows = tables.join('\n').matchAll(/^\s*\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ 0A /gm);
@@ -86,8 +89,8 @@ async function listeningPorts(): Promise<string[]> {
 }
 
 function network(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
-  // Reserved names resolve nowhere: tests use them to provoke this very error.
-  // A Go module that is missing has a remedy of its own.
+  // Ignore reserved domain names, which tests use to provoke this error on purpose. Also ignore a missing Go module, which has
+  // its own diagnosis.
   const line = clues.find(
     (clue) =>
       OFFLINE.test(clue) && !/^\S+\.go:\d+:\d+: /.test(clue) && !/\.(?:invalid|test|example|localhost)\b(?!\.)/.test(clue),
@@ -131,7 +134,7 @@ async function ignoredFile(clues: readonly string[], { ignored }: Surroundings):
   if (missing.length === 0) return null;
   const isNamed = (path: string, line: string): boolean => {
     if (path.endsWith('/')) return mentions(line, `${basename(path)}/`) || line.includes(`'${path.slice(0, -1)}'`);
-    // An import leaves the extension out.
+    // An import statement omits the file extension.
     const stem = basename(path, extname(path));
     const isImport = /module|import/i.test(line) && ['/', '.', "'"].some((before) => line.includes(`${before}${stem}'`));
     return mentions(line, basename(path)) || isImport;
@@ -139,7 +142,7 @@ async function ignoredFile(clues: readonly string[], { ignored }: Surroundings):
   const path = (await ignored()).find((one) => missing.some((line) => isNamed(one, line)));
   if (path === undefined) return null;
   const copy = copying(path, `It needs ${path}`);
-  // A copy of build output would be tested in place of the changed code.
+  // Do not suggest copying build output, which would be tested instead of the changed code.
   const isOutput = /(?:^|\/)(?:dist|distribution|build|lib|out|esm|cjs|bin)\/$|\.(?:so|node|wasm)$/.test(path);
   return isOutput ? { ...copy, remedy: `Create it with setup: in skein.yaml, which runs in every checkout` } : copy;
 }
@@ -152,7 +155,7 @@ function copying(path: string, need: string): Cause {
   };
 }
 
-/** The check could not open a file that this process can. */
+/** Detects a file that the check could not open but this process can. */
 async function hiddenFile(clues: readonly string[], { sandbox }: Surroundings): Promise<Cause | null> {
   if (sandbox !== 'full') return null;
   const opened =
@@ -190,13 +193,13 @@ async function variable(clues: readonly string[], { withheld, ignored, repositor
   return null;
 }
 
-/** Absolute paths, which are those outside the checkout: its own were made relative. */
+/** Extracts absolute paths. These are outside the checkout, because paths inside it were made relative. */
 function pathsIn(clues: readonly string[]): string[] {
   const found = clues.flatMap((line) => [...line.matchAll(/['"‘](\/[^'"’]+)['"’]|(?<=\s)(\/[^\s:'",]+)/g)]);
   return found.map((match) => match.slice(1).join('')).filter((path) => isAbsolute(path));
 }
 
-/** `name` as a whole part of a path: `.env` is not mentioned by `process.env`. */
+/** Whether the line contains `name` as a whole path component. For example, `process.env` does not mention `.env`. */
 function mentions(line: string, name: string): boolean {
   const escaped = name.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
   return new RegExp(`(?<![\\w.-])${escaped}${name.endsWith('/') ? '' : '(?![\\w-]|\\.\\w)'}`).test(line);

@@ -1,4 +1,7 @@
-/** Turns the SARIF that one run of a check prints or writes into its verdict. Without a complete, fresh report it does not pass. */
+/**
+ * Derives a check's verdict from the SARIF report that it prints or writes. A check that declares a report passes only with a
+ * complete one from this run.
+ */
 import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
@@ -12,16 +15,16 @@ import { watchFiles } from './written-files.ts';
 export type Scan =
   | { readonly problem: string }
   | (NonNullable<work.CheckVerdict['sarif']> & {
-      /** True when it has a result that is not suppressed, of whatever level. Many scanners then exit with an error. */
+      /** Whether there is any unsuppressed result, at any level. Many scanners then exit with an error. */
       readonly hasResults: boolean;
     });
 
 type Place = { readonly directory: string; readonly temp: string };
 type Printed = Pick<ExecResult, 'stdout' | 'truncated'>;
 
-/** As for JUnit reports: a larger one would not fit into memory beside its parsed form. */
+/** A larger report would not fit in memory together with its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
-/** A larger source file is generated; its results are matched by path and message alone. */
+/** A larger source file is probably generated. Its results are matched only by path and message. */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const MESSAGE_MAX = 400;
 const CAUSE_MAX = 500;
@@ -30,7 +33,10 @@ const TAIL_MAX = 4000;
 const KILLED: ReadonlySet<number> = new Set([134, 137, 139, 143]);
 const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"2\.1\.0"/i;
 
-/** Call it before the check starts, and the function that it returns once the check has ended. Null: the check has no report. */
+/**
+ * Call this before the check starts, and call the returned function after it ends. That function returns null if the check has no
+ * report.
+ */
 export async function watchSarif(spec: work.CheckSpec, place: Place): Promise<(printed: Printed) => Promise<Scan | null>> {
   const cwd = join(place.directory, spec.directory);
   const { sarif } = spec;
@@ -59,7 +65,7 @@ export async function watchSarif(spec: work.CheckSpec, place: Place): Promise<(p
   };
 }
 
-/** `verdict` is what the exit code and the output say. */
+/** Combines the scan with `verdict`, which was derived from the exit code and output alone. */
 export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
   if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
   const unavailable = (cause: string): work.CheckVerdict => ({
@@ -69,7 +75,7 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
     cause: `${cause}${verdict.cause === '' ? '' : ` (${verdict.cause})`}`.slice(0, CAUSE_MAX),
   });
   if ('problem' in scan) return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
-  // A missing program is never explained by a result.
+  // Exit codes 126 and 127 mean that a program could not be run, whatever the report says.
   if (verdict.exitCode === 126 || verdict.exitCode === 127) return verdict;
   if (KILLED.has(verdict.exitCode)) return unavailable('it was killed, so its SARIF reports may be incomplete');
   const { results, suppressed, hasResults } = scan;
@@ -98,7 +104,7 @@ async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place
   const suppressed: work.ScannerResult[] = [];
   const byPath = new Map(counted.map(({ path }): [string, SarifResult[]] => [path, []]));
   for (const one of counted) byPath.get(one.path)!.push(one);
-  // Scanners that work in parallel report in a different order each time.
+  // Sort the results, because parallel scanners report them in a different order each time.
   for (const path of [...byPath.keys()].toSorted()) {
     const source = await sourceLines(path, place.directory);
     for (const one of byPath
@@ -116,7 +122,7 @@ async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place
   return { results, suppressed, hasResults: found.some((one) => !one.suppressed) };
 }
 
-/** Only of a regular file inside the clone, because this process is not sandboxed. */
+/** Reads only regular files inside the clone, because this process is not sandboxed. */
 async function sourceLines(path: string, clone: string): Promise<string[]> {
   try {
     if (!path.startsWith(`${clone}/`) || !(await realpath(path)).startsWith(`${await realpath(clone)}/`)) return [];
@@ -127,7 +133,7 @@ async function sourceLines(path: string, clone: string): Promise<string[]> {
   }
 }
 
-/** Messages such as "Redefinition of `x` from line 12" change when code moves. */
+/** Removes line numbers from messages such as "Redefinition of `x` from line 12", which would change when code moves. */
 function withoutLineNumbers(message: string): string {
   return message
     .replaceAll(/\b(lines?|col(?:umn)?) \d+(?:-\d+)?/gi, '$1 N')
@@ -142,17 +148,17 @@ function cleaned(text: string, { directory, temp }: Place): string {
     .trim();
 }
 
-/** Without what a package manager or the scanner prints before and after it. */
+/** Extracts the report from stdout, without any text that a package manager or the scanner prints around it. */
 function printedReport(stdout: Uint8Array): string {
   const text = plain(decode(stdout));
   const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(([object]) => object);
   const reports = objects.filter((object) => /"runs"\s*:/.test(object));
-  // Any other layout, and several reports, are left to the parser to accept or refuse.
+  // For any other layout, or several reports, pass the text on for the parser to accept or reject.
   const start = text.search(/^[ \t]*\{/m);
   return reports.length === 1 && isJson(reports[0]!) ? reports[0]! : start < 0 ? '' : text.slice(start);
 }
 
-/** SARIF is UTF-8, but a redirection in PowerShell writes UTF-16. The byte-order mark is dropped. */
+/** SARIF is UTF-8, but PowerShell redirection writes UTF-16. The byte order mark is dropped. */
 function decode(bytes: Uint8Array): string {
   const mark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
   return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes);

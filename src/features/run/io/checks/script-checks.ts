@@ -6,7 +6,7 @@ import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from '
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
-/** Script names in the order in which they run; of the names in one row the first that exists is taken. */
+/** Script names in the order in which they run. From each row, the first name that exists is used. */
 const SCRIPTS: readonly (readonly string[])[] = [
   ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
   ['lint'],
@@ -15,16 +15,16 @@ const SCRIPTS: readonly (readonly string[])[] = [
   ['test'],
 ];
 
-/** A broken linter or formatter is no reason to refuse work that the tests can judge. */
+/** These checks are optional, because a broken linter or formatter should not block work that the tests can judge. */
 const STYLE_SCRIPT = /lint|format|fmt|prettier/;
 
-/** One of these in a root script means that it visits the packages itself. */
+/** A root script that contains one of these already runs in the workspace's packages. */
 const VISITS_PACKAGES =
   /--workspaces?\b|\s-ws\b|\s-w\s|\s-r\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
-/** Runners that find their files below the directory in which they are started. */
+/** Tools that search all files below their working directory, and so cover the workspace's packages. */
 const VISITS_FILES = /^(?:vitest|jest|tsc|eslint|oxlint|oxfmt|biome|prettier|ava|mocha|borp)$/;
 
-/** A runner's own `reporters:` are part of what the check does: an option on the command line would replace them. */
+/** Whether a test runner's config sets `reporters`. A command line option would replace them and change what the check does. */
 export async function hasReporters(tree: Tree): Promise<boolean> {
   const configs = tree.treeFiles.filter((file) => /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file));
   for (const file of configs.slice(0, PACKAGES_MAX)) if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
@@ -44,7 +44,7 @@ export function scriptChecks(
   const taken = new Set<string>();
   const root = packages.find((one) => one.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expand('test', root.scripts, '').parts;
-  // A type check needs the build as much as the tests do. Turborepo and Nx build what a task needs themselves.
+  // Build first, since type checks and tests both need the output. Turborepo and Nx build what a task needs themselves.
   if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
   else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const one of built) addScript(one, 'build');
   for (const row of SCRIPTS) {
@@ -55,7 +55,7 @@ export function scriptChecks(
       if (script !== undefined) addScript(one, script, STYLE_SCRIPT.test(script));
     }
   }
-  // A compiler behind `build` is a type check where nothing else is one.
+  // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
   for (const one of packages) {
     const build = one.scripts.build ?? '';
     if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && scriptIn(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
@@ -113,14 +113,17 @@ export function scriptChecks(
         directory: part.directory,
         kind: kindOf(part.command, part.script),
         source,
-        // What follows the tests often reports to a service.
+        // `posttest` often uploads results to a service, so it is optional.
         ...(optional || part.script === 'posttest' ? { optional: true } : {}),
       });
     }
   }
 }
 
-/** `test: borp` for `borp --timeout 60000 --coverage` of the script `test`: the options are told in the report, where no other part of it starts the same way. */
+/**
+ * Names one part of a script, such as `test: borp` for `borp --timeout 60000 --coverage` in the script `test`. Options are
+ * included only if needed to tell parts apart.
+ */
 function nameOf(part: Part, all: readonly Part[], manager: string): string {
   if (part.command.startsWith(`${manager} `)) return part.command;
   const bare = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
@@ -130,12 +133,15 @@ function nameOf(part: Part, all: readonly Part[], manager: string): string {
   return `${part.script}: ${alone ? short : part.command}`;
 }
 
-/** A script named `types` may write declarations instead of checking them. */
+/**
+ * Returns the first script of the row that the package has. `types` counts only with `--noEmit`, since it may otherwise write
+ * declarations.
+ */
 function scriptIn({ scripts }: Package, row: readonly string[]): string | undefined {
   return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
 }
 
-/** The root script that already visits the packages; null when they have to be checked one by one. */
+/** Returns the root script that already covers the packages, or null if they have to be checked individually. */
 function coveredBy(root: Package, row: readonly string[]): string | null {
   const script = scriptIn(root, row);
   if (script === undefined || placeholder(root.scripts[script]!)) return null;

@@ -4,9 +4,9 @@ import { posix } from 'node:path';
 export type SarifLevel = 'none' | 'note' | 'warning' | 'error';
 
 export interface SarifResult {
-  /** Absolute, or a URI that names no file; '' = it has no location. */
+  /** An absolute path or a non-file URI, or '' if the result has no location. */
   readonly path: string;
-  /** From 1; 0 = unknown. */
+  /** 1-based, or 0 if unknown. */
   readonly line: number;
   readonly level: SarifLevel;
   readonly rule: string;
@@ -18,12 +18,12 @@ export const SARIF_LEVELS: readonly SarifLevel[] = ['none', 'note', 'warning', '
 
 type Table = Readonly<Record<string, unknown>>;
 
-/** Bases refer to each other; a longer chain is a cycle. */
+/** URI bases can refer to each other. A longer chain is treated as a cycle. */
 const BASES_MAX = 32;
 
 /**
- * The results of all runs. Relative locations start at `directory`, unless the log gives their base.
- * Throws for a log that is malformed, or that says that its analysis is incomplete.
+ * Returns the results of all runs in the log. Relative locations are resolved against `directory`, unless the log defines their
+ * base. Throws if the log is malformed or reports an incomplete analysis.
  */
 export function readSarif(text: string, directory: string): SarifResult[] {
   const log: unknown = JSON.parse(text);
@@ -36,7 +36,7 @@ export function readSarif(text: string, directory: string): SarifResult[] {
 function readRun(run: Table, directory: string): SarifResult[] {
   const tool = string(table(table(run.tool).driver).name) ?? 'the scanner';
   for (const invocation of tables(run.invocations)) {
-    // 3.20.21, 3.20.22: a notification of the level `error` means that the run failed.
+    // Sections 3.20.21 and 3.20.22: a notification with level `error` means that the run failed.
     const notifications = [
       ...tables(invocation.toolExecutionNotifications),
       ...tables(invocation.toolConfigurationNotifications),
@@ -46,7 +46,7 @@ function readRun(run: Table, directory: string): SarifResult[] {
     const why = string(table((error ?? notifications[0])?.message).text) ?? string(invocation.exitCodeDescription);
     throw new Error(`${tool} reports that it failed${why === undefined ? '' : `: ${why}`}`);
   }
-  // 3.14.23: no results at all, as opposed to an empty list, means that the analysis did not start.
+  // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did not start.
   if (!Array.isArray(run.results)) throw new Error(`the run of ${tool} has no list of results`);
   if (tables(table(run.externalPropertyFileReferences).results).length > 0)
     throw new Error(`the run of ${tool} keeps results in external files, which are not supported`);
@@ -74,7 +74,7 @@ function readRun(run: Table, directory: string): SarifResult[] {
   });
 }
 
-/** 3.52: a result names its rule by index or id, in the driver or in an extension. */
+/** Looks up a result's rule, which it names by index or id, in the driver or in an extension (section 3.52). */
 class Rules {
   readonly #driver: Table;
   readonly #extensions: readonly Table[];
@@ -93,7 +93,7 @@ class Rules {
     const { index, guid } = table(reference.toolComponent);
     const named = element(this.#extensions, index) ?? this.#extensions.find((each) => guid !== undefined && each.guid === guid);
     const indexed = element((named ?? this.#driver).rules, result.ruleIndex ?? reference.index);
-    // 3.27.5: a result's id may add one component to that of its rule.
+    // Section 3.27.5: a result's id may have one more path component than its rule's id.
     const [rule = {}, component = this.#driver] =
       indexed === undefined
         ? (this.#byId.get(id ?? '') ?? this.#byId.get(id?.replace(/\/[^/]*$/, '') ?? '') ?? [])
@@ -102,7 +102,7 @@ class Rules {
   }
 }
 
-/** 3.27.10 */
+/** Returns the level of a result that does not specify one (section 3.27.10). */
 function defaultLevel(run: Table, result: Table, id: string, rule: Table): unknown {
   const invocations = tables(run.invocations);
   const invocation = element(invocations, table(result.provenance).invocationIndex ?? (invocations.length === 1 ? 0 : -1));
@@ -113,13 +113,13 @@ function defaultLevel(run: Table, result: Table, id: string, rule: Table): unkno
   return table(override?.configuration).level ?? table(rule.defaultConfiguration).level ?? 'warning';
 }
 
-/** 3.35: a suppression that is under review or was rejected hides nothing. */
+/** Section 3.35: a suppression that is under review or was rejected does not hide the result. */
 function isSuppressed({ suppressions }: Table): boolean {
   const all = tables(suppressions);
   return all.length > 0 && all.every(({ status, state }) => (status ?? state ?? 'accepted') === 'accepted');
 }
 
-/** 3.11.7 */
+/** Looks up a message's text and fills in its arguments (section 3.11.7). */
 function messageOf(message: Table, rule: Table, component: Table): string {
   const id = string(message.id) ?? '';
   const stored = table(table(rule.messageStrings)[id] ?? table(component.globalMessageStrings)[id]);
@@ -132,7 +132,10 @@ function messageOf(message: Table, rule: Table, component: Table): string {
   );
 }
 
-/** 3.4. A base that the log does not define, such as `%SRCROOT%`, is `directory`. */
+/**
+ * Resolves an artifact location (section 3.4). A base that the log does not define, such as `%SRCROOT%`, is taken to be
+ * `directory`.
+ */
 function pathOf(given: Table, run: Table, directory: string): string {
   let location = given.uri === undefined ? table(element(run.artifacts, given.index)?.location) : given;
   let uri = string(location.uri);
@@ -147,7 +150,7 @@ function pathOf(given: Table, run: Table, directory: string): string {
   return /^[a-z][a-z\d+.-]*:\//i.test(path) ? path : posix.resolve(directory, path);
 }
 
-/** Some scanners write paths as they are, so a `%` that begins no valid escape stays. */
+/** Some scanners do not percent-encode paths, so a `%` that starts no valid escape is kept. */
 function decoded(uri: string): string {
   return uri.replaceAll(/(?:%[\da-f]{2})+/gi, (escapes) => {
     try {

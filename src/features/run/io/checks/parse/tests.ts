@@ -1,7 +1,7 @@
 /**
- * Named tests and counts out of what a runner printed. Every runner prints a summary of its own kind: it tells which reader
- * applies, so text that a test itself prints is not taken for a verdict of another runner. Readers never throw and look at
- * each line a bounded number of times.
+ * Extracts test names, results and counts from a test runner's output. Each runner is recognised by its summary line, so text
+ * printed by a test is not mistaken for another runner's results. The parsers never throw, and examine each line a bounded number
+ * of times.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 import { indentation, lines } from './text.ts';
@@ -15,12 +15,12 @@ export type Named = readonly [name: string, state: work.TestState];
 type Counts = NonNullable<work.CheckVerdict['counts']>;
 
 interface Reader {
-  /** True when the output is of this runner. */
+  /** Whether this line identifies the runner. */
   readonly knows: (line: string) => boolean;
   readonly read: (all: readonly string[]) => { readonly named: readonly Named[]; readonly counts: Counts | null };
 }
 
-/** More names than this are not kept one by one: counts decide. */
+/** With more tests than this, the names are dropped and only the counts are compared. */
 const TESTS_MAX = 200_000;
 const NAME_MAX = 500;
 
@@ -36,16 +36,19 @@ export function readTests(text: string): TestReport {
     }
   if (named.length > TESTS_MAX) return { tests: null, counts };
   const tests = named.length === 0 ? null : numbered(named);
-  // A runner that names only some of its tests (failures, files) says nothing about the rest: then only its counts are used.
+  // If the runner named only some tests, such as the failures, the list is incomplete, so use only the counts.
   if (tests === null || counts === null) return { tests, counts };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
   return { tests: complete ? tests : null, counts };
 }
 
-/** `pnpm -r` puts `packages/a test: ` before each line of a package, and Turborepo `a:test: `. */
+/** `pnpm -r` prefixes each line of a package with `packages/a test: `, and Turborepo with `a:test: `. */
 const PACKAGE_PREFIX = /^([\w@./-]+)[ :]test(?::[\w-]+)*:(?: |$)/;
 
-/** The lines of each package of a workspace, whose output is interleaved; all lines under '' when a runner printed them itself. */
+/**
+ * Separates a workspace's interleaved output by package. If the output comes directly from a runner, all lines are returned under
+ * ''.
+ */
 function bySource(all: readonly string[]): Map<string, readonly string[]> {
   if (READERS.some((reader) => all.some(reader.knows))) return new Map([['', all]]);
   const sources = new Map<string, string[]>();
@@ -58,12 +61,12 @@ function bySource(all: readonly string[]): Map<string, readonly string[]> {
   return sources;
 }
 
-/** The report of a complete list of tests. */
+/** Builds the report for a complete list of tests. */
 export function reportOf(named: readonly Named[]): TestReport {
   return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countsOf(named) };
 }
 
-/** Equal names get numbers, worst state first, so that the order in which parallel tests end does not matter. */
+/** Numbers tests with the same name, worst result first, so that the finishing order of parallel tests does not matter. */
 function numbered(named: readonly Named[]): Record<string, work.TestState> {
   const states = new Map<string, work.TestState[]>();
   for (const [name, state] of named) {
@@ -91,7 +94,7 @@ function countsOf(named: readonly Named[]): Counts {
   return counts;
 }
 
-/** `3 passed | 1 failed` and its cousins: the number before each word. */
+/** Parses summaries such as `3 passed | 1 failed`, taking the number before each known word. */
 function tally(line: string, words: Readonly<Record<string, keyof Counts>>): Counts {
   const counts = { passed: 0, failed: 0, skipped: 0 };
   for (const match of line.matchAll(/(\d+)\s+([a-z]+)/gi)) {
@@ -116,7 +119,7 @@ const WORDS: Readonly<Record<string, keyof Counts>> = {
   xpassed: 'passed',
 };
 
-/** Keeps the headings above a line by their indentation. */
+/** Tracks the enclosing suite headings of a line by indentation. */
 class Headings {
   readonly #open: { readonly depth: number; readonly name: string }[] = [];
 
@@ -134,14 +137,14 @@ class Headings {
 const path = (above: readonly string[], name: string): string => [...above, name].join(' > ');
 const untimed = (text: string): string => text.replace(/\s+\(?\d+(?:\.\d+)?\s?m?s\)?$/, '').trim();
 
-/** node:test, spec reporter: `✔ name (1.2ms)`; `▶` opens a suite and a line with the suite's own verdict closes it. */
+/** node:test's spec reporter: `✔ name (1.2ms)`. `▶` opens a suite, and a line with the suite's own result closes it. */
 const nodeSpec: Reader = {
   knows: (line) => /^ℹ tests \d+$/.test(line),
   read(all) {
     const named: Named[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     const headings = new Headings();
-    let listing = false; // the closing list repeats failures with their details
+    let listing = false; // inside the final list, which repeats the failures
     for (const line of all) {
       const total = /^ℹ (pass|fail|cancelled|skipped|todo) (\d+)$/.exec(line);
       if (total !== null) {
@@ -159,7 +162,7 @@ const nodeSpec: Reader = {
       if (mark === '▶') {
         headings.open(depth, untimed(rest));
       } else if (mark === '✔' || mark === '✖' || mark === '﹣' || mark === '⚠') {
-        // After the time stands SKIP or TODO, or in their place the reason that the author gave.
+        // The duration may be followed by SKIP or TODO, or by the reason that the author gave instead.
         const directive = / # (?:SKIP|TODO)\b|(?<=\([\d.]+m?s\)) # (?!EXPECTED FAILURE)/.exec(rest);
         const name = untimed(directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index));
         const state = directive !== null || mark === '﹣' ? 'skip' : mark === '✖' ? 'fail' : 'pass';
@@ -216,7 +219,7 @@ function unescape(text: string): string {
   return text.replaceAll(/\\([#\\])/g, '$1').trim();
 }
 
-/** mocha and jest trees: indented headings with `✓`, `✕`, `1)`, `-`, `○` lines below. */
+/** Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them. */
 function tree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): Named[] {
   const named: Named[] = [];
   const headings = new Headings();
@@ -286,7 +289,7 @@ function unique(named: readonly Named[]): Named[] {
   return [...new Map(named)];
 }
 
-/** vitest: `✓ file > suite > name 2ms` in the verbose reporter; the default one names failures only. */
+/** vitest's verbose reporter: `✓ file > suite > name 2ms`. The default reporter names only failures. */
 const vitest: Reader = {
   knows: (line) => /^\s+Tests\s+(?:\d+ (?:passed|failed|skipped|todo)|no tests)/.test(line),
   read(all) {
@@ -318,7 +321,7 @@ const ava: Reader = {
       else if (result !== null && (result[1] !== '-' || /^(?:skip|todo)$/.test(result[2] ?? '')))
         named.push([untimed(result[3]!), result[1] === '-' ? 'skip' : result[1] === '✘' ? 'fail' : 'pass']);
     }
-    // ava prints no number of passed tests beside failures.
+    // ava omits the number of passed tests when there are failures.
     return { named, counts: counts.failed > 0 && counts.passed === 0 ? countsOf(named) : counts };
   },
 };
@@ -333,7 +336,7 @@ const PYTEST_STATES: Readonly<Record<string, work.TestState>> = {
   XFAIL: 'skip',
 };
 
-/** pytest: `path::name PASSED` of -v, or `PASSED path::name` of the short summary. */
+/** pytest: `path::name PASSED` with -v, or `PASSED path::name` in the short summary. */
 const pytest: Reader = {
   knows: (line) => PYTEST_SUMMARY.test(line) || /^=+ no tests ran in /.test(line),
   read(all) {
@@ -353,7 +356,7 @@ const pytest: Reader = {
         const [, name = '', said = ''] = full;
         set(verbose, name, PYTEST_STATES[said] ?? 'fail');
       }
-      // unittest reports a test as passed although one of its subtests failed.
+      // unittest reports a test as passed even if one of its subtests failed.
       const parent = /^SUBFAILED[([].{0,1000}?[)\]] (\S+::\S+)/.exec(line)?.[1] ?? '';
       for (const states of [verbose, short]) if (states.has(parent)) states.set(parent, 'fail');
       const brief = /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line);
@@ -365,15 +368,15 @@ const pytest: Reader = {
       if (skip !== null)
         for (let n = Math.min(Number(skip[1]), 1000); n > 0; n -= 1) skipped.push([`${skip[2]}: ${skip[3]!.trim()}`, 'skip']);
     }
-    // The short summary is read only where a project's own settings took the -v away again.
+    // Fall back to the short summary only if the project's settings disabled -v.
     const named = verbose.size > 0 ? [...verbose] : [...short, ...skipped];
-    // The summary counts each subtest that failed or was skipped beside its test.
+    // The summary counts failed and skipped subtests in addition to their tests, so count from the names instead.
     const hasSubtests = verbose.size > 0 && all.some((line) => /\bSUB(?:FAILED|SKIPPED|XFAIL)[([]/.test(line));
     return { named, counts: hasSubtests ? countsOf(named) : counts };
   },
 };
 
-/** An error while a test is torn down comes after its PASSED: the worse one stays. */
+/** Records a result, but keeps an earlier failure. A test can be reported twice, such as PASSED and then a teardown ERROR. */
 function set(states: Map<string, work.TestState>, name: string, state: work.TestState): void {
   if (states.get(name) !== 'fail') states.set(name, state);
 }
@@ -382,7 +385,7 @@ function swapped(match: RegExpExecArray | null): readonly [string, string, strin
   return match === null ? null : [match[0], match[2]!, match[1]!];
 }
 
-/** cargo test: `test a::b ... ok`; several binaries follow each other. */
+/** cargo test: `test a::b ... ok`. The output of several test binaries is concatenated. */
 const cargo: Reader = {
   knows: (line) => line.startsWith('test result: '),
   read(all) {
@@ -402,7 +405,7 @@ const cargo: Reader = {
   },
 };
 
-/** go test -v: results first, then the package that they belong to. */
+/** go test -v prints the results first, then the package that they belong to. */
 const go: Reader = {
   knows: (line) => /^(?:ok|FAIL)\s+\S+\s+(?:[\d.]+s|\(cached\)|\[)|^\s*--- (?:PASS|FAIL|SKIP): /.test(line),
   read(all) {

@@ -1,6 +1,9 @@
-/** Output as lines that can be compared: colours gone, the private directory's path gone, lines bounded. */
+/**
+ * Normalises check output so that runs can be compared: removes colours and temporary directory paths, and limits the line
+ * length.
+ */
 
-/** A longer line is data, not a message; every pattern here looks at one line, so this bounds its work. */
+/** A longer line is probably data. Every pattern works on one line, so this also bounds matching time. */
 const LINE_MAX = 4096;
 
 // oxlint-disable-next-line no-control-regex -- escape sequences are what this removes
@@ -10,7 +13,7 @@ export function plain(text: string): string {
   return text.replaceAll(ESCAPES, '').replaceAll('\r\n', '\n');
 }
 
-/** Two clones of one tree print equal text once their own directories are out of it. */
+/** Strips the given directories from paths, so that two clones of the same tree give identical text. */
 export function relative(text: string, directories: readonly string[]): string {
   let next = text;
   for (const directory of directories) {
@@ -22,7 +25,7 @@ export function relative(text: string, directories: readonly string[]): string {
 
 export function lines(text: string): string[] {
   return text.split('\n').map((line) => {
-    const end = line.lastIndexOf('\r'); // a progress line overwrites itself: only what stayed on screen counts
+    const end = line.lastIndexOf('\r'); // keep only the final text of a progress line that overwrites itself
     const shown = end < 0 ? line : end === line.length - 1 ? line.slice(0, end) : line.slice(end + 1);
     return shown.length > LINE_MAX ? shown.slice(0, LINE_MAX) : shown;
   });
