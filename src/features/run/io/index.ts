@@ -1,4 +1,4 @@
-/** Adapters that only runs use: checks, probes and the connection to remote workers. */
+/** Entry point of the adapters that only runs use: checks, goal probes and the connection to remote workers. */
 export { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './probes/activities.ts';
 export { type Services, services } from './probes/services.ts';
 export { Neighbours } from './neighbours.ts';

@@ -1,9 +1,10 @@
 /**
- * Messages between two machines over the input and output of a program, mostly `ssh`. Each end says that it lives; one that hears
- * nothing for a while takes the other for gone.
+ * A message channel between two machines over a program's stdin and stdout, usually `ssh`. Both ends send heartbeats, and an end
+ * that receives nothing for `SILENCE_MS` treats the connection as lost.
  *
- *   a line `skein-machine 1`, after whatever a shell says first · then messages: u32 bytes of the head, u32 bytes of the body (big
- *   endian), the head as JSON, the body
+ * Each end first sends the line `skein-machine 1`. Anything before it, such as a shell's login output, is skipped. Each message
+ * then consists of the header length and the body length (both u32, big-endian), the header as JSON, and the body. A heartbeat
+ * has the header `{}`.
  */
 import type { TwoWay } from '../../../runtime/embedded/command-stream.ts';
 
@@ -12,7 +13,7 @@ const NOISE_BYTES_MAX = 256 * 1024;
 const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const BODY_BYTES_MAX = 768 * 1024 * 1024;
 const PING_MS = 500;
-const SILENCE_MS = 15_000; // what agents did until then is lost and paid for: no hiccup of a line is worth that
+const SILENCE_MS = 15_000; // generous, because a lost connection discards agent work that was already paid for
 
 const PING = {} as const;
 
@@ -28,7 +29,7 @@ export class MachineLine<Said extends object, Heard extends object> {
   #heardAt = performance.now();
   #isOver = false;
 
-  /** `lost` is called once, unless this end closes. */
+  /** `onLost` is called at most once, and not if this end closes the connection. */
   constructor(ends: TwoWay, hear: (message: Heard, body: Buffer) => void, lost: (why: string) => void) {
     this.#ends = ends;
     this.#hear = hear;
@@ -83,7 +84,7 @@ export class MachineLine<Said extends object, Heard extends object> {
     }
   }
 
-  /** What a login shell prints comes before. */
+  /** Skips any login shell output up to the greeting. Returns the number of bytes consumed. */
   #greeted(all: Buffer): number {
     const at = all.indexOf(GREETING);
     if (at >= 0) {
@@ -97,7 +98,7 @@ export class MachineLine<Said extends object, Heard extends object> {
     return 0;
   }
 
-  /** Bytes of the message that lies there whole; 0 where more has to come. */
+  /** Delivers the next message if it is complete. Returns the number of bytes consumed, or 0 if more are needed. */
   #next(all: Buffer): number {
     const [head, body] = [all.readUInt32BE(0), all.readUInt32BE(4)];
     if (head > HEAD_BYTES_MAX || body > BODY_BYTES_MAX) {

@@ -1,6 +1,7 @@
 /**
- * Runs of this user that share the machine, whatever repository they are in: each has a file with its process in one directory while it
- * lives. Three runs that each start an agent for every core would be three times too many.
+ * Counts this user's runs that are active on the machine, in any repository, so that they can share its cores. Otherwise three
+ * runs that each start one agent per core would overload it threefold. Each run registers a file that identifies its process in a
+ * shared directory.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -8,7 +9,7 @@ import { socketHome } from '../../../runtime/embedded/places.ts';
 import { identityOf, ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 
 const LOOK_MS = 1_000;
-let entered = 0; // a process may have several
+let entered = 0; // one process may have several runs
 
 export class Neighbours {
   readonly #directory: string;
@@ -24,18 +25,18 @@ export class Neighbours {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       writeFileSync(this.#own, started);
     } catch {
-      // nobody hears of it; no reason not to work
+      // Other runs will not count this one, which is no reason to fail.
     }
   }
 
-  /** Live runs, this one among them; files of dead processes are removed. */
+  /** The number of live runs, including this one. Files of dead processes are removed. */
   get count(): number {
     if (performance.now() - this.#lookedAt < LOOK_MS) return this.#count;
     this.#lookedAt = performance.now();
     return (this.#count = Math.max(1, entries(this.#directory).filter(isLive).length));
   }
 
-  /** What this one may have of so many: an even share, and always one. */
+  /** Returns this run's even share of `all`, at least 1. */
   shareOf(all: number): number {
     return Math.max(1, Math.floor(all / this.count));
   }
@@ -44,12 +45,12 @@ export class Neighbours {
     try {
       rmSync(this.#own, { force: true });
     } catch {
-      // it was never there, and neither was its directory
+      // The file and its directory were never created.
     }
   }
 }
 
-/** None where something cleared the directory of old files: then this run is alone, which is how it began. */
+/** Returns none if the directory is gone, for example after a temp file cleanup. This run then counts only itself. */
 function entries(directory: string): string[] {
   try {
     return readdirSync(directory).map((name) => join(directory, name));
@@ -63,7 +64,7 @@ function isLive(path: string): boolean {
     if (identityOf(Number.parseInt(basename(path), 10))?.started === readFileSync(path, 'utf8')) return true;
     rmSync(path, { force: true });
   } catch {
-    // somebody else removed it
+    // Another process removed the file.
   }
   return false;
 }

@@ -1,4 +1,8 @@
-/** What a change adds to the code and to the tests: new names, assertions, and its tree with the new functions emptied. */
+/**
+ * Analyses what a change adds to the code and tests, for verification. If tests fail on the old code only because a new name is
+ * missing, that proves nothing about behaviour. This file detects that case, and builds a tree with the new functions emptied on
+ * which the tests can be tried instead.
+ */
 import type { ChangedFile, FileVersion } from '../io/checks/mixed-trees.ts';
 import { baseName, isCode, isTestFile } from '../core/screening/file-roles.ts';
 import { isCommentChange } from './comments-only.ts';
@@ -43,14 +47,15 @@ export class AddedCode {
     return new AddedCode(change, sources);
   }
 
-  /** False when the change leaves all source files as they are, apart from comments. */
+  /** False if the change modifies no non-test source file, apart from comments. */
   get changesCode(): boolean {
     return this.#code.some((source) => !isCommentChange(source));
   }
 
   /**
-   * True when tests may have failed on the previous code only because something that the change adds did not exist yet: their output
-   * says so, or, with `byNewTests`, the new lines of the tests use a new name. A test that asks whether a name exists fails by running.
+   * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. That is the
+   * case if their output names it as missing or, with `byNewTests`, if the new test lines use a new name. This includes tests
+   * that merely assert that a name exists, which fail without a load error.
    */
   async explains(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
@@ -73,15 +78,19 @@ export class AddedCode {
     return suspects.length > 0 && (await this.#empty()).names.some((name) => suspects.includes(name));
   }
 
-  /** True when the new lines of the tests hold this text. */
+  /** Whether the added test lines contain this text. */
   addsToTests(text: string): boolean {
     return this.#tests.some((source) => addedLines(source).includes(text));
   }
 
-  /** null when nothing can be emptied, or when the changed tests assert nothing, so that they could fail only by crashing. */
+  /**
+   * Returns the change's tree with its new functions emptied. Returns null if there are none, or if the changed tests have no
+   * assertion and so could fail only by crashing.
+   */
   async emptiedTree(): Promise<string | null> {
     const { files, panics } = await this.#empty();
-    // A new row of a table has no assertion of its own. But a panic fails every caller, so then the new lines must have one.
+    // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But if the stubs panic,
+    // every caller fails, so the new lines themselves must assert.
     const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
     if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
     const { trees, newTree } = this.#change;
@@ -96,7 +105,7 @@ export class AddedCode {
   }
 }
 
-/** The lines of `after` that `before` does not have as often. */
+/** Returns the lines that occur more often in `after` than in `before`. */
 function addedLines({ before, after }: SourceChange): string {
   const left = new Map<string, number>();
   for (const line of before.split('\n')) left.set(line, (left.get(line) ?? 0) + 1);

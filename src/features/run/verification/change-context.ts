@@ -1,4 +1,7 @@
-/** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
+/**
+ * Reads from git what screening, which decides whether a change needs review, requires besides the diff: the scripts that the
+ * checks use, and both versions of the files that are compared by content.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../io/checks/detect.ts';
 import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../adapters/repository/git.ts';
@@ -12,20 +15,20 @@ import { judgingFiles } from './judging-files.ts';
 
 export interface ChangeContext {
   readonly contents: ReadonlyMap<string, Versions>;
-  /** Empty unless a .gitignore file changes. */
+  /** All files of the base commit. Empty unless a .gitignore file changes. */
   readonly baseFiles: readonly string[];
-  /** Bytes of the binary files that are new. */
+  /** The size in bytes of each new binary file. */
   readonly sizes: ReadonlyMap<string, number>;
   readonly use: CheckUse | null;
-  /** True when a changed file that counts as code may hold tests or expected values, or be run by a check. */
+  /** True if a changed source file may contain tests or expected values, or may be run by a check. */
   readonly mayAlterChecks: boolean;
 }
 
-/** Larger than the lock file of a big monorepo. */
+/** Larger than the lock file of a big monorepo, so that such a file can still be read. */
 const TEXT_BYTES_MAX = 32 * 1024 * 1024;
-/** Each costs two processes. Files beyond this count as unreadable, which holds the change. */
+/** Each file costs two processes. Files beyond this limit count as unreadable, so the change is held for review. */
 const CONTENTS_MAX = 500;
-/** Paths on one command line. */
+/** The most paths to pass on one command line. */
 const GREP_PATHS_MAX = 200;
 
 export async function readChange(
@@ -86,7 +89,7 @@ async function binarySizes(
   return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
 }
 
-/** Both versions of these files, read by one process. */
+/** Reads both versions of the files with one git process. */
 export async function readVersions(
   { repository, base }: Pick<work.TakePayload, 'repository' | 'base'>,
   commit: string,
@@ -108,8 +111,8 @@ export async function readVersions(
   for (const id of ids) {
     const start = bytes.indexOf(10, at) + 1;
     const [name, , size] = bytes.toString('latin1', at, start).split(' ');
-    if (name !== id) break; // the output was cut
-    at = size === undefined ? start : start + Number(size) + 1; // the commit of a submodule is missing
+    if (name !== id) break; // the output was truncated
+    at = size === undefined ? start : start + Number(size) + 1; // no size means a missing object, such as a submodule's commit
     if (size !== undefined && at <= bytes.length) read.set(id, bytes.toString('utf8', start, at - 1));
   }
   const textOf = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
@@ -121,7 +124,7 @@ async function text(io: GitIo, inside: GitOptions, object: string): Promise<stri
   return shown.code === 0 && !shown.outputLimit ? shown.out : null;
 }
 
-/** Every task reads the same few scripts, so small texts are kept by object id: 16 MiB at most. */
+/** Caches small texts by object id, up to 16 MiB, because every task reads the same few scripts. */
 const texts = new Map<string, string>();
 const CACHED_MAX = 256;
 const CACHED_CHARS_MAX = 32 * 1024;

@@ -1,4 +1,7 @@
-/** Reads from a tree which scripts, files and tools its checks consist of. */
+/**
+ * Determines which scripts, files and tools a tree's checks use, so that edits to them can be noticed. It supplies file contents
+ * to `traceChecks`, which does no I/O itself.
+ */
 import { type CheckCommand, type CheckUse, traceChecks } from '../core/screening/check-scripts.ts';
 
 export interface ReadableTree {

@@ -1,4 +1,4 @@
-/** Holds a change that edits only comments although its task asks for more. */
+/** Flags a change for review if it edits only comments although its task asks for more. */
 import type { work } from '../../../core/contracts/index.ts';
 import type { GitIo } from '../adapters/repository/git.ts';
 import { ONLY_COMMENTS } from '../core/landing/completion.ts';
@@ -22,7 +22,7 @@ const DIRECTIVE =
   /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|\/\*\s*(?:eslint|globals?) |[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
 const NOTE_OF_OPEN_WORK = /\b(?:TODO|FIXME|XXX)\b/;
 const FILES_NAMED = 3;
-/** Far more than a note that an agent leaves when it gives up. */
+/** A larger patch is skipped. It is far more than the note that an agent leaves when it gives up. */
 const PATCH_BYTES_MAX = 256 * 1024;
 
 export async function commentsOnlyReasons(

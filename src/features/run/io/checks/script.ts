@@ -1,15 +1,15 @@
 /**
- * A package script as its parts. `a && b && npm run c` is three checks, each with its own verdict, so that a red linter does not
- * hide the tests behind it. Splitting never guesses: quotes, pipes, `;`, `||`, substitutions and redirections that could tie
- * parts together leave the line whole.
+ * Splits package scripts into separate commands and classifies them. `a && b && npm run c` becomes three checks with their own
+ * verdicts, so that a failing linter does not hide the tests after it. Splitting is conservative: a line with pipes, `;`, `||`,
+ * substitutions, redirections or unclosed quotes is left whole.
  */
 
-/** Nested `npm run` deeper than this is left whole: real chains have two or three levels. */
+/** `npm run` calls nested deeper than this are not expanded. Real scripts have two or three levels. */
 const NESTING_MAX = 8;
-/** Scripts that select each other by pattern would multiply. */
+/** Bounds the expansion of scripts that select each other by pattern, which could grow exponentially. */
 const CALLS_MAX = 500;
 
-/** Top-level parts of an `&&` chain, or null when the line is anything but such a chain. Linear. */
+/** Returns the top-level parts of an `&&` chain, or null if the line has any other shell syntax. Runs in linear time. */
 export function splitChain(line: string): string[] | null {
   const parts: string[] = [];
   let start = 0;
@@ -41,19 +41,19 @@ export function splitChain(line: string): string[] | null {
   return parts.includes('') ? null : parts;
 }
 
-/** `{a,b}` and the end of `${name}` inside a word are text; ` { ` groups commands. */
+/** Whether a brace is part of a word, as in `{a,b}` or `${name}`. A standalone ` { ` groups commands. */
 function isBrace(line: string, at: number): boolean {
   const char = line[at];
   if (char !== '{' && char !== '}') return false;
   return !/[\s;]/.test(line[at - 1] ?? ' ') || !/[\s;]/.test(line[at + 1] ?? ' ');
 }
 
-/** Words of one simple command without its quotes; good enough to recognise a program and its options. */
+/** Splits a simple command into unquoted words. Approximate, but enough to recognise a program and its options. */
 export function words(command: string): string[] {
   return (command.match(/"[^"]*"|'[^']*'|[^\s"']+/g) ?? []).map((word) => word.replaceAll(/^["']|["']$/g, ''));
 }
 
-/** The program and its arguments behind `NAME=value`, `cross-env`, `npx`, `c8`, `nyc` and the like. */
+/** Returns the program and its arguments, skipping prefixes such as `NAME=value`, `cross-env`, `npx`, `c8` and `nyc`. */
 export function program(command: string): string[] {
   const list = words(command);
   let at = 0;
@@ -67,15 +67,21 @@ export function program(command: string): string[] {
   return list.slice(at);
 }
 
-/** Scripts that write, publish or never end: not run, and left out where a chain calls them. `check:format` only looks. */
+/**
+ * Names of scripts that write files, publish or never exit. They are not run, even when a chain calls them. Read-only names such
+ * as `check:format` are exempt.
+ */
 export const WRITER: RegExp =
   /^(?!(?:check|ci|test|verify)[:_-](?:format|fmt)$)(?:.*[:_-])?(?:fix|write|format|fmt|release|publish|deploy|start|dev|watch|serve|version|upload|push)$/i;
 
-/** What a registry says of dependencies today is no verdict on a change. Versions may be quoted: `npx npm@'>= 10' audit`. */
+/**
+ * Commands that query a registry, whose result does not depend on the change. The version may be quoted, as in
+ * `npx npm@'>= 10' audit`.
+ */
 export const ASKS_REGISTRY: RegExp =
   /(?:^|\s)(?:npm|pnpm|yarn|bun)(?:@(?:'[^']*'|"[^"]*"|[^\s'"])+)?(?:\s+npm)?\s+(?:audit|outdated)(?:\s|$)|(?:^|\s)(?:npm-audit\S*|audit-ci|better-npm-audit|aud|auditjs|snyk|pip-audit|govulncheck|cargo (?:audit|outdated|deny))(?:\s|$)/;
 
-/** True for a linter or formatter that is told to correct what it finds. */
+/** Whether a linter or formatter is invoked with an option that modifies files. */
 export function writesFiles(command: string): boolean {
   return /(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(command);
 }
@@ -83,7 +89,7 @@ export function writesFiles(command: string): boolean {
 export interface Part {
   readonly command: string;
   readonly directory: string;
-  /** The innermost script that it stands in. */
+  /** The innermost script that contains the command. */
   readonly script: string;
 }
 
@@ -92,10 +98,10 @@ export interface Expansion {
   readonly notes: readonly string[];
 }
 
-/** A shell built-in that changes what later parts see: the chain then stays whole. */
+/** Shell built-ins that affect later parts of a chain, which must then stay whole. */
 const STATEFUL = /^(?:export|set|unset|source|\.|eval|exit|alias|trap|ulimit|umask|pushd|popd|if|for|while|case)(?:\s|$)/;
 
-/** The script and what `npm run` inside it calls, pre and post scripts included, in the order in which npm would run them. */
+/** Expands a script into its commands, following nested `npm run` calls and pre and post scripts in npm's order. */
 export function expand(name: string, scripts: Readonly<Record<string, string>>, directory: string): Expansion {
   const notes: string[] = [];
   let calls = 0;
@@ -150,11 +156,11 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     return found;
   }
 
-  /** `run-s lint test:*` and `pnpm run /^test:/` as one call for each script. Any other part stays as it is. */
+  /** Expands `run-s lint test:*` and `pnpm run /^test:/` to one call per script. Any other part is returned unchanged. */
   function selected(part: string, path: readonly string[]): string[] {
     const [tool = '', ...rest] = words(part);
     const names = Object.keys(scripts).filter((each) => !path.includes(each));
-    // Only a prefix: a pattern from the repository is never compiled.
+    // Support only prefix patterns, so that a regular expression from the repository is never compiled.
     const prefix =
       tool === 'pnpm' && rest.length === 2 && rest[0] === 'run'
         ? /^\/\^([\w:-]+)(?:\.[*+]\$?)?\/$/.exec(rest[1]!)?.[1]
@@ -172,7 +178,7 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     return isPlain ? groups.flat().map((each) => `${tool === 'pnpm' ? tool : 'npm'} run ${each}`) : [part];
   }
 
-  /** The script that this part runs by name and without arguments. */
+  /** Returns the script that this part runs by name and without arguments, or null. */
   function called(part: string): string | null {
     const match =
       /^(npm|pnpm|yarn|bun)\s+(?:(?:run|run-script)\s+)?(?:(?:-s|--silent)\s+)?([\w:.@/-]+)(?:\s+(?:-s|--silent))?$/.exec(part);
@@ -184,14 +190,14 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
   }
 }
 
-/** As in npm-run-all: a final `*` stands for one part of a name, and `**` for any number. */
+/** As in npm-run-all, a trailing `*` matches one `:`-separated segment of a name, and `**` any number. */
 function matchesScript(pattern: string, script: string): boolean {
   const stem = pattern.replace(/\*\*?$/, '');
   if (stem === pattern) return script === pattern;
   return script.startsWith(stem) && (pattern.endsWith('**') || !script.slice(stem.length).includes(':'));
 }
 
-/** Joins repository-relative directories; null when it leaves the repository. */
+/** Joins repository-relative directories. Returns null if the result is outside the repository. */
 function join(base: string, to: string): string | null {
   if (to.startsWith('/')) return null;
   const path = base === '' ? [] : base.split('/');
@@ -203,7 +209,10 @@ function join(base: string, to: string): string | null {
   return path.join('/');
 }
 
-/** The same command so that it ends and names its tests; null when it serves and has no form that ends. */
+/**
+ * Rewrites a command so that it exits instead of watching and, if `nameTests` is set, prints test names. Returns null for a
+ * server that never exits.
+ */
 export function ending(command: string, nameTests: boolean): { readonly command: string; readonly note: string } | null {
   if (splitChain(command)?.length !== 1) return { command, note: '' };
   const [name = '', ...rest] = program(command);
@@ -233,7 +242,7 @@ export function ending(command: string, nameTests: boolean): { readonly command:
       next = without(/(\s)--watch(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
       break;
     case 'pnpm':
-      // By default the first package that fails hides the tests of all later ones.
+      // By default pnpm stops at the first failing package, which would hide the tests of later ones.
       if (
         rest.some((word) => /^(?:-r|--recursive|-F|--filter(?:=.*)?)$/.test(word)) &&
         /\stest\b/.test(command) &&
@@ -276,7 +285,7 @@ const LINTERS =
 const STYLE_CHECKERS =
   /^(?:eslint|oxlint|oxfmt|biome|prettier|standard|semistandard|neostandard|xo|ruff|flake8|pylint|black|isort|knip|stylelint|golangci-lint|gofmt|dprint|markdownlint(?:-cli2)?|cspell|shellcheck)$/;
 
-/** The program of a line that is one simple command; '' for any other line. */
+/** Returns the program name if the line is one simple command, else ''. */
 function onlyProgram(command: string): string {
   const [name = ''] = splitChain(command)?.length === 1 ? program(command) : [];
   return name.slice(name.lastIndexOf('/') + 1);
@@ -288,19 +297,22 @@ export function checksStyle(command: string): boolean {
   return STYLE_CHECKERS.test(name) || (name === 'cargo' && /^(?:fmt|clippy)$/.test(program(command)[1] ?? ''));
 }
 
-/** True for a command that only looks at files, such as `grep -q x README.md`. */
+/** True for a command that only reads files, such as `grep -q x README.md`. */
 export function inspectsFiles(command: string): boolean {
   return /^(?:grep|rg|test|\[|ls|cmp|diff)$/.test(onlyProgram(command));
 }
 
-/** False when no later check can depend on this command having run: a known test runner or linter, or a look at files. */
+/**
+ * Whether a later check may depend on this command's output files. False for known test runners, linters and commands that only
+ * read files.
+ */
 export function mayBuild(command: string): boolean {
   if (onlyProgram(command) === '') return true;
   if (/^(?:mypy|pyright|go vet|cargo check)(?: |$)/.test(command)) return false;
   return !(checksStyle(command) || inspectsFiles(command) || kindOf(command, '') === 'tests' || command.includes('--noEmit'));
 }
 
-/** What kind of verdict a command gives, by its program, then by the script that it stands in. */
+/** Classifies a command by its program or, failing that, by the name of its script. */
 export function kindOf(command: string, script: string): 'tests' | 'findings' | 'build' {
   const [name = '', ...rest] = program(command);
   const base = name.slice(name.lastIndexOf('/') + 1);

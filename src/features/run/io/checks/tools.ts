@@ -1,11 +1,11 @@
-/** Whether the program that a check needs is installed, and how to install it. */
+/** Tests whether the program that a check needs is installed, and provides installation hints. */
 import { access, constants, stat } from 'node:fs/promises';
 import { delimiter, isAbsolute, join } from 'node:path';
 
 export interface Unavailable {
   readonly check: string;
   readonly cause: string;
-  /** What to type. */
+  /** The command or instruction that fixes it. */
   readonly todo: string;
 }
 
@@ -31,7 +31,7 @@ export async function onPath(name: string, path: string): Promise<boolean> {
       await access(file, constants.X_OK);
       if ((await stat(file)).isFile()) return true;
     } catch {
-      // not here: the next directory
+      // Try the next directory.
     }
   }
   return false;

@@ -1,8 +1,8 @@
-/** Read access to the files of a commit. */
+/** Read-only access to the files of a commit, as used by check detection. */
 
 export interface Tree {
-  /** Paths in the commit, relative to the top, `/` between names. */
+  /** Paths relative to the repository root, separated by `/`. */
   readonly treeFiles: readonly string[];
-  /** Text of a file in the commit; null when there is none. */
+  /** Returns a file's text, or null if it does not exist. */
   readFile(path: string): Promise<string | null>;
 }

@@ -1,4 +1,7 @@
-/** Tells a check that fails honestly from one that cannot judge a change, and says what would make the second kind work. */
+/**
+ * Distinguishes a check that fails because of the code from an "unusable" one, whose result cannot show whether a change made
+ * things worse. For an unusable check it gives the cause and a remedy.
+ */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isAbsolute } from 'node:path';
@@ -13,10 +16,10 @@ import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { type Described, summary, type Verdict } from './verdicts.ts';
 import { WORKFLOW } from './workflows.ts';
 
-/** `--pass-env` cannot give these back, or they differ in every process. */
+/** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
 
-/** For the verdicts of one activity: it lists the user's ignored files at most once, and only when a check has failed. */
+/** Diagnoses the verdicts of one activity. It lists the user's ignored files at most once, and only if a check failed. */
 export class Diagnosis {
   readonly #of: TreeOfRun;
   readonly #checks: Checks;
@@ -29,15 +32,15 @@ export class Diagnosis {
     this.#io = io;
   }
 
-  /** null when the verdict can be compared with another. */
+  /** Returns why the check is unusable, or null if its verdict can be compared with another. */
   async of(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
     const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
     return cause === null ? null : { check: verdict.check, ...cause };
   }
 
-  /** Why the check fails only inside Skein, if its output shows that. */
+  /** Returns why the check fails only inside Skein, if its output shows that. */
   async outsideCode(verdict: Verdict): Promise<Cause | null> {
-    // The findings of a linter quote the code, and would be taken for errors of the linter.
+    // Skip checks with lint findings, which quote the code and could be mistaken for errors of the tool.
     if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
     const given = this.#childEnv();
     return causeOutsideCode(verdict.clues ?? [], {
@@ -49,7 +52,7 @@ export class Diagnosis {
     });
   }
 
-  /** A note on the ignored files that failing checks may need, even where their output names none. */
+  /** Returns a note about git-ignored files that the failing checks may need, even if their output names none. */
   async aboutIgnoredFiles(verdicts: readonly Verdict[]): Promise<string[]> {
     const bad = verdicts.filter((verdict) => verdict.status !== 'green');
     if (bad.length === 0) return [];
@@ -70,8 +73,8 @@ export class Diagnosis {
 }
 
 /**
- * The program that a detected `make lint` or `just lint` lacks, when the user does not have it either and other checks run the
- * tests. Nobody asked for that target, so it does not stop the run.
+ * Returns the program that a detected `make lint` or `just lint` is missing, if the user lacks it too and other checks run the
+ * tests. The user did not configure that target, so it does not stop the run.
  */
 export async function absentLinter(verdict: Described, all: readonly Described[], path: string): Promise<string | null> {
   const program = missingProgram(verdict);
@@ -82,8 +85,8 @@ export async function absentLinter(verdict: Described, all: readonly Described[]
 }
 
 /**
- * True when an optional check with this baseline says nothing about a change. A linter from CI that fails here already runs with
- * other tools or settings than in CI, so its new findings would not be CI's either.
+ * Whether an optional check is ignored because of its baseline result. A CI linter that already fails here uses different tools
+ * or settings than in CI, so its new findings would not match CI's either.
  */
 export function isSetAside(baseline: Described): boolean {
   const { spec, status } = baseline;
@@ -91,7 +94,7 @@ export function isSetAside(baseline: Described): boolean {
   return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
 }
 
-/** What a baseline says about a check that does not judge changes and does not stop the run either; null for any other check. */
+/** Returns the baseline's note for a check that is ignored without stopping the run, or null for any other check. */
 export async function setAsideNote(
   verdict: Described,
   all: readonly Described[],
@@ -112,7 +115,7 @@ function isTested(all: readonly Described[]): boolean {
   return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
 }
 
-/** Why there is nothing in this verdict that a change could make worse; null when there is. */
+/** Returns why the verdict contains no result that a change could make worse, or null if it has one. */
 export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
   const { status, cause } = verdict;
   if (status === 'green') return null;
@@ -124,7 +127,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
   if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
   const { passed, failed } = summary(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
-  // Some runners count a file that does not load as a failing test.
+  // Some runners count a file that fails to load as a failing test.
   if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;
   if (unloadable > 0 || verdict.counts !== null)
     return {

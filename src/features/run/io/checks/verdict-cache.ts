@@ -1,7 +1,7 @@
 /**
- * Verdicts by what they depend on: the tree, the command, and what is installed. One file per key, written beside and renamed
- * into place, with a sum over its content: a torn or edited file is a miss. Only complete verdicts are kept; a time-out or a
- * missing tool may be gone the next time.
+ * An on-disk cache of check verdicts, keyed by what they depend on: the tree, the command and the installed dependencies. Each
+ * entry is one atomically written file with a checksum, so a corrupt or edited file is a miss. Only complete verdicts are stored,
+ * because a timeout or a missing tool may be temporary.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
@@ -12,16 +12,16 @@ import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 
 export interface VerdictCache {
   get(key: string): Promise<work.CheckVerdict | null>;
-  /** Failing to write loses a shortcut, not a verdict: it resolves false. */
+  /** Resolves to false if the verdict was not stored. A failed write is not an error. */
   put(key: string, verdict: work.CheckVerdict): Promise<boolean>;
   prune(): Promise<void>;
 }
 
-/** About 40 MB of verdicts: hundreds of runs of a repository with ten checks. */
+/** About 40 MB, or hundreds of runs of a repository with ten checks. */
 const VERDICTS_MAX = 20_000;
-/** Layout of the file and meaning of the parsers: a change here forgets everything that was kept. */
+/** Increment this when the file format or the output parsers change. It invalidates all entries. */
 const VERSION = 2;
-/** A verdict with more text than this costs more to keep than to make again. */
+/** A larger verdict costs more to store than to recompute. */
 const VERDICT_BYTES_MAX = 16 * 1024 * 1024;
 
 export function verdictKey(parts: readonly (string | null)[]): string {
@@ -34,10 +34,10 @@ function sum(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** Texts by key, each with a sum over its content: what is torn or edited is a miss. */
+/** A cache of texts by key. Each entry has a checksum, so a corrupt or edited one is a miss. */
 export interface TextCache {
   get(key: string): Promise<string | null>;
-  /** Failing to write loses a shortcut: it resolves false. */
+  /** Resolves to false if the text was not stored. A failed write is not an error. */
   put(key: string, text: string): Promise<boolean>;
   prune(): Promise<void>;
 }
@@ -45,7 +45,7 @@ export interface TextCache {
 export function textCache(directory: string, max: number = VERDICTS_MAX): TextCache {
   return {
     async get(key) {
-      if (!existsSync(join(directory, key))) return null; // the usual case, and much cheaper than a failed read
+      if (!existsSync(join(directory, key))) return null; // misses are common, and this is much cheaper than a failed read
       try {
         const text = await readFile(join(directory, key), 'utf8');
         const cut = text.indexOf('\n');
@@ -86,7 +86,7 @@ export function verdictCache(directory: string, max: number = VERDICTS_MAX): Ver
     },
     async put(key, verdict) {
       if ((verdict.status !== 'green' && verdict.status !== 'red') || verdict.exitCode === null) return false;
-      // The output's blob belongs to the run that made it and may be pruned with it; the tail stays.
+      // Drop the output blob, which belongs to its run and may be pruned with it. The tail of the output is kept.
       return texts.put(key, JSON.stringify({ ...verdict, output: null }));
     },
     prune: () => texts.prune(),

@@ -1,39 +1,45 @@
-/** Verdicts as they are stored, and the comparisons between two runs of the same tree. */
+/** The stored form of check verdicts, and helpers that summarise and compare them. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 
 export interface Verdict extends work.CheckVerdict {
-  /** In a baseline: the check as the baseline's tree defines it. */
+  /** In a baseline, the check as the baseline's tree defines it. */
   readonly spec?: work.CheckSpec;
-  /** Lines of a failed check's output that may show a cause outside the code; see unusable.ts. */
+  /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */
   readonly clues?: readonly string[];
-  /** Tests (`check: test`), or the check, that failed and passed on this tree. */
+  /** The tests (`check: test`), or the check itself, that both failed and passed on this tree. */
   readonly flaky?: readonly string[];
   /** True when a second run failed in the same way. */
   readonly confirmed?: boolean;
-  /** Of a failed check whose output names only the tests that fail: those names. */
+  /** The names of the failing tests, for a failed check whose output names only those. */
   readonly failing?: readonly string[];
-  /** Tests (`check: test`), or the check, that were unstable at the baseline and failed in every run on this tree. */
+  /** The tests (`check: test`), or the check itself, that were unstable in the baseline and failed in every run on this tree. */
   readonly persistent?: readonly string[];
-  /** Of a failure in the cache: the run that saw it, which alone may reuse it, and its output among that run's blobs. */
+  /** For a cached failure, the run that produced it and its output blob. Only that run may reuse it. */
   readonly origin?: { readonly run: string; readonly output: BlobRef | null };
-  /** In the first verdict of a baseline: tests that landed changes have edited, which later changes must still pass. */
+  /**
+   * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes edited, which later changes
+   * must still pass.
+   */
   readonly earlier?: readonly EarlierTests[];
 }
 
-/** The tests of the tree that a landed change stood on. */
+/** The tests as they were before a landed change edited them. */
 export interface EarlierTests {
   /** The task that edited them. */
   readonly task: string;
-  /** The tree that holds them. */
+  /** The tree that contains them. */
   readonly tree: string;
   readonly checks: readonly work.CheckSpec[];
-  /** Edited check scripts that lie among the code. */
+  /** Edited check scripts that are located among the source code. */
   readonly scripts: readonly string[];
-  /** The tree whose code they are compared with: that of the task, or of the last change that was accepted although it fails them. */
+  /**
+   * The tree whose code gives the reference results: the task's own, or that of the last change that was accepted despite failing
+   * these tests.
+   */
   readonly reference: string;
-  /** True once such a change was accepted. */
+  /** True once a change that fails them has been accepted. */
   readonly isOutdated: boolean;
 }
 
@@ -65,7 +71,7 @@ export function notRun(cause: string, tail: string = '', durationMs: number = 0)
   return { ...nothing, status: 'unavailable', cause: cause.slice(0, 500), durationMs, tail: tail.slice(-4096) };
 }
 
-/** What disagrees between two runs of the same tree: `check: test` where tests have names, else the check. */
+/** Lists what differs between two sets of verdicts: `check: test` if the tests have names, otherwise the check. */
 export function differences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
   const found: string[] = [];
   for (const [index, one] of a.entries()) {

@@ -1,4 +1,4 @@
-/** The shell commands that a repository's CI runs on a push or a pull request, read from GitHub Actions and GitLab CI files. */
+/** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
 import { table, type Table } from '../../adapters/environment/install/files.ts';
 import { splitChain } from './script.ts';
@@ -9,7 +9,7 @@ export interface Step {
   /** One line of the step, or one part of an `&&` chain. */
   readonly command: string;
   readonly directory: string;
-  /** Why it cannot run outside CI, whatever the command is; '' when nothing says so. */
+  /** Why the step cannot run outside CI, regardless of its command. '' if no reason is known. */
   readonly obstacle: string;
 }
 
@@ -19,15 +19,15 @@ const TEXT_MAX = 256 * 1024;
 const VARIANTS_MAX = 32;
 const DELIVERS = /deploy|publish|release/i;
 const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
-/** Lines after one of these depend on it. */
+/** Lines that change the shell's state, so that later lines cannot run on their own. */
 const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|^\w+=\S*$|^\w+=["'$]|<<|[{(]$/;
-/** Actions that do nothing but run a linter. */
+/** Actions that only run a linter, mapped to the equivalent command. */
 const ACTIONS: Readonly<Record<string, string>> = {
   'golangci/golangci-lint-action': 'golangci-lint run',
   'pre-commit/action': 'pre-commit run --all-files',
 };
 
-/** Files that cannot be read are named in `notes`. */
+/** Unreadable files are reported in `notes`. */
 export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]> {
   const files = tree.treeFiles.filter((file) => WORKFLOW.test(file) && /\.ya?ml$/.test(file));
   if (files.length > FILES_MAX) notes.push(`${files.length} CI workflows: only the first ${FILES_MAX} are searched for checks`);
@@ -89,7 +89,10 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
   });
 }
 
-/** The script once for each value of the one matrix variable that it uses. Python's version is the user's own. */
+/**
+ * Expands a script once per value of the matrix variable that selects its task. A Python version option is dropped, since the
+ * user's version is used.
+ */
 function variants(script: string, matrix: Table): string[] {
   const text = script.replaceAll(/ (?:--python|-p)[ =]\$\{\{[^}]*\}\}/g, '');
   const [expression, key] = /\$\{\{\s*matrix\.([\w-]+)\s*\}\}/.exec(text) ?? [];

@@ -1,15 +1,18 @@
-/** Finds the report files that one run of a check writes. A file that was there before it started does not count. */
+/** Finds the report files that one run of a check creates or modifies. Files that it left untouched are ignored. */
 import { glob, realpath, stat } from 'node:fs/promises';
 import { basename, resolve, sep } from 'node:path';
 
-/** Call it before the check starts, and the function that it returns once the check has ended. */
+/** Call this before the check starts, and call the returned function after it ends. */
 export async function watchFiles(patterns: readonly string[], cwd: string, clone: string): Promise<() => Promise<string[]>> {
   const before = await stampsOf(patterns, cwd, clone);
   return async () =>
     [...(await stampsOf(patterns, cwd, clone))].flatMap(([path, stamp]) => (before.get(path) === stamp ? [] : path));
 }
 
-/** Regular files inside the clone: this process is not sandboxed, so it follows no link that leads out. */
+/**
+ * Records the inode, size and ctime of matching regular files. This process is not sandboxed, so files outside the clone are
+ * skipped.
+ */
 async function stampsOf(patterns: readonly string[], cwd: string, clone: string): Promise<Map<string, string>> {
   const stamps = new Map<string, string>();
   const inside = (await realpath(clone)) + sep;

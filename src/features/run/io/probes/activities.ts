@@ -1,6 +1,7 @@
 /**
- * The activities `work.probe` and `work.vet`: programs of goals in private checkouts, in the sandbox and without network. What they
- * print is read and bounded here; what it means for a run is the room's to decide.
+ * Implements the activities that run a goal's programs in private, sandboxed checkouts without network. `work.probe` runs a
+ * probe, which reports findings and tasks. `work.vet` evaluates a candidate change early, with the task's judge and the affected
+ * tests. This file parses and bounds their output, and the run actor decides what to do with it.
  */
 import { mkdir, open, realpath, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -20,17 +21,17 @@ const MEASURES_MAX = 100;
 const NOTES_MAX = 50;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const KEEP_BYTES = 4 * 1024 * 1024;
-const JUDGE_MS_MAX = 120_000; // a warm verdict takes 0.3 s, a cold one of a large package some 20
+const JUDGE_MS_MAX = 120_000; // a judge takes 0.3 s with a warm compiler, and about 20 s cold on a large package
 const FAILURE_MAX = 16 * 1024;
-const HEAD_BYTES = 8192; // licence headers are long, and marks stand below them
+const HEAD_BYTES = 8192; // enough to find a "generated" marker below a long licence header
 const ATTRIBUTES_BYTES = 64 * 1024;
 const FILES_MAX = 50_000;
 const CHANGED_MAX = 500;
 const LISTING_BYTES = 32 * 1024 * 1024;
 
-/** One `.gitattributes`. */
+/** One `.gitattributes` file. */
 export interface Attributes {
-  /** Relative to the top; '' = top. */
+  /** Relative to the repository root, which is ''. */
   readonly directory: string;
   readonly text: string;
 }
@@ -38,31 +39,37 @@ export interface Attributes {
 export interface ProbeNeeds {
   readonly checks: Checks;
   readonly places: Places;
-  /** Variables that lead to the run's services. */
+  /** Returns the environment variables with the socket paths of the run's services. */
   readonly services: () => Promise<Readonly<Record<string, string>>>;
-  /** From the repository's files and attribute files to whether people write one of them, by its path and its beginning. */
+  /**
+   * Given the repository's paths and attribute files, returns a test of whether a file is hand-written, based on its path and
+   * first bytes.
+   */
   readonly handWritten: (paths: readonly string[], attributes: readonly Attributes[]) => (path: string, head: string) => boolean;
   readonly failureText: (violations: readonly work.Violation[]) => string;
-  /** Of this package: what an older one found is asked again. */
+  /** Skein's version. It is part of the cache key, so results of another version are not reused. */
   readonly version: string;
-  /** Called with each finding as it is printed, before anything is durable: for people who watch. */
+  /** Called with each finding as it is printed, before it is durable, for live display. */
   readonly onFinding?: (probe: string, finding: work.Finding) => void;
   readonly onProgress?: (probe: string, done: number, of: number) => void;
 }
 
-/** Where what a probe leaves for agents and judges is: it goes with the run's clones. */
+/** Returns the directory where probes leave files for agents and judges. It is deleted together with the run's clones. */
 export function sharedOf(places: Places, run: string): string {
   return join(places.workspaces(run), 'shared');
 }
 
-/** An answer as it is kept. */
+/** A cached probe result. */
 interface Kept {
   readonly result: work.ProbeResult;
-  /** ms that it was given. */
+  /** The time limit that the probe had, in ms. */
   readonly allowed: number;
 }
 
-/** An answer with notes says what it could not do, most often for want of time: with so much more it is asked again. */
+/**
+ * A cached result with notes is usually incomplete for lack of time. The probe is rerun if its time limit has grown by this
+ * factor.
+ */
 const MORE_TIME = 1.25;
 
 export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePayload, work.ProbeResult> {
@@ -104,7 +111,7 @@ export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePay
         const ran = await program(probe.argv, checkout, options, {
           file: ['SKEIN_PROBE_FILE', question],
           variables: await needs.services(),
-          timeoutMs: timeoutMs + 2000, // it is told its deadline, and ends by itself
+          timeoutMs: timeoutMs + 2000, // the probe knows its deadline and should exit by itself
           writable: [shared],
           onStdout: (chunk) => lines.push(chunk),
         });
@@ -122,7 +129,7 @@ export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePay
   };
 }
 
-/** What a probe's answer hangs on; null = it is asked anew each time. */
+/** Returns the cache key of a probe's result, or null if the probe must always run. */
 async function keyOf(
   payload: work.ProbePayload,
   changes: Readonly<Record<string, number>>,
@@ -136,7 +143,7 @@ async function keyOf(
   return verdictKey(['probe answer', JSON.stringify([words, changes]), payload.tree, payload.sandbox, ...checks]);
 }
 
-/** What was read so far; a probe that is cut off has still said what it said. */
+/** Accumulates a probe's output line by line, so that the results of an interrupted probe are kept. */
 class Found {
   readonly #probe: work.ProbeSpec;
   readonly #says: Pick<ProbeNeeds, 'onFinding' | 'onProgress'>;
@@ -190,11 +197,12 @@ class Found {
   }
 }
 
+/** Runs the task's judge and the affected tests on a candidate change, before the full checks. */
 export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload, work.VetResult> {
   return async (payload, io) => {
     const began = performance.now();
     const judges = payload.task.judge.length > 0;
-    // Tests may depend on derived files, which this tree does not have yet.
+    // Skip the tests if derived files must be regenerated first, since they may depend on them.
     const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     if (!judges && slow.length === 0)
       return {
@@ -206,11 +214,11 @@ export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload
         durationMs: Math.round(performance.now() - began),
       };
     const seen = await needs.checks.within(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
-      // The full checks say what is wrong with the setup or the dependencies of a change.
+      // Leave setup and dependency problems for the full checks to report.
       if (!judges && (failed !== null || problem !== null)) return { ...NOTHING, testFiles: 0 };
       if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
       const judged = judges ? await judge(payload, needs, io, checkout, options) : NOTHING;
-      // A judge has the last word on a change that it refuses or that closes nothing: no test needs to run for it.
+      // If the judge rejects the change or finds that it fixes nothing, there is no need to run tests.
       const over = judged.violations.length > 0 || (judges && judged.closed.length === 0);
       const tested = over || problem !== null ? UNTESTED : await affected(payload, slow, needs.checks, checkout, options, io);
       return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };
@@ -254,7 +262,7 @@ async function judge(
       throw new ActivityError(`the judge of ${task.id} did not start: ${result.error}`, { retryable: result.retryable ?? false });
     const answer = result.exitCode === 0 ? readJudgeAnswer(result.stdout.toString('utf8')) : null;
     if (answer === null) {
-      // A change that its judge cannot judge does not land: that is what a judge is for.
+      // If the judge fails, reject the change rather than let it land unjudged.
       const said = result.stderr.toString('utf8').trim().slice(-500);
       const how = result.ended === 'exit' ? `exit code ${result.exitCode}` : result.ended;
       return { ...NOTHING, violations: [{ rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${said}` }] };
@@ -276,7 +284,7 @@ interface Wish {
   readonly onStdout?: (chunk: Buffer) => void;
 }
 
-/** A program of a goal at the top of a checkout, with its question in a file. */
+/** Runs a goal's program at the root of a checkout. Its input is written to a file that an environment variable names. */
 async function program(
   argv: readonly string[],
   { directory, source, temp, dependencies }: Checkout,
@@ -305,7 +313,7 @@ async function program(
       writable: [directory, temp, ...writable],
       readable: [...readable, ...(dependencies?.directories ?? [])],
       layers: dependencies?.directories ?? [],
-      home: env.HOME!, // the checks that a probe runs keep state there, as they do when they run alone
+      home: env.HOME!, // checks that a probe runs keep state in HOME, as they do when run directly
       network: false,
     },
     signal: options.signal,
@@ -313,7 +321,7 @@ async function program(
   });
 }
 
-/** Tracked files that people write, by their names, their first lines and what the repository says of them. */
+/** Lists the tracked files that are hand-written, judging by their names, first lines and `.gitattributes`. */
 async function handWritten(directory: string, needs: ProbeNeeds, options: RunCheck): Promise<string[]> {
   const paths = await tracked(directory, options);
   const attributes: Attributes[] = [];
@@ -330,7 +338,7 @@ async function handWritten(directory: string, needs: ProbeNeeds, options: RunChe
   return found;
 }
 
-/** How often each file changed lately. A repository that cannot say has no history to go by. */
+/** Counts the commits that changed each file in the last 90 days. Returns no counts if git fails. */
 async function changesOf(repository: string, commit: string, io: ActivityIo): Promise<Record<string, number>> {
   const env = { PATH: process.env.PATH ?? '', LC_ALL: 'C', GIT_OPTIONAL_LOCKS: '0' };
   const bounds = { timeoutMs: 20_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
@@ -347,7 +355,7 @@ async function changesOf(repository: string, commit: string, io: ActivityIo): Pr
 }
 
 async function headOf(path: string, bytes: number): Promise<string> {
-  const file = await open(path).catch(() => null); // a submodule, or a link that leads nowhere
+  const file = await open(path).catch(() => null); // a submodule or a dangling link
   if (file === null) return '';
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(bytes), 0, bytes, 0);

@@ -1,6 +1,6 @@
 /**
- * The early run of the tests that import what a change touches. It only saves time: whatever it cannot blame on the change with
- * certainty is left to the full checks.
+ * Runs the tests that import a change's files before the full checks, to reject a broken change early. This only saves time. Any
+ * failure that cannot be attributed to the change with certainty is left to the full checks.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,16 +22,16 @@ import {
   type Verdict,
 } from '../checks/index.ts';
 
-const WHOLE_MS = 5000; // a test check that takes less is run whole
-const PART_MAX = 0.5; // of the test files: more than half is nearly the whole
+const WHOLE_MS = 5000; // a faster test check is only run in full
+const PART_MAX = 0.5; // skip the early run if more than this share of the test files is affected
 const VIOLATIONS_MAX = 20;
 const LISTING_BYTES = 32 * 1024 * 1024;
-/** With one of these changed, the baseline's commands may no longer be the ones that the change runs. */
+/** If one of these files changed, the baseline's test commands may no longer apply. */
 const DEFINES_COMMANDS = /(?:^|\/)(?:package\.json|[^/]*\.config\.[^/]+|\.[^/]*rc(?:\.[^/]+)?)$/;
 
-/** The checks for which running a part first can save more than it costs, with their verdicts at the baseline. */
+/** Returns the baseline verdicts of the checks that are slow enough for a partial run to pay off. */
 export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): Described[] {
-  // Tests that disturb each other would accuse a change of what its neighbour did.
+  // If checks must run serially, a concurrent run could cause failures that would be blamed on the change.
   if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
   return baseline.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
@@ -46,7 +46,10 @@ export interface Tested {
 }
 export const UNTESTED: Tested = { files: 0, violations: [] };
 
-/** Runs the affected tests where they are few. A test counts when it fails twice with the change and passes on the change's base. */
+/**
+ * Runs the affected tests if they are few. A test counts as a violation if it fails twice with the change and passes on the
+ * change's base.
+ */
 export async function affected(
   payload: work.VetPayload,
   slow: readonly Described[],
@@ -75,7 +78,8 @@ export async function affected(
     );
     if (failing.length === 0) continue;
     const again = await runCheck(part, checkout, options);
-    // The baseline may be ahead of the base, and a part of the tests may need a step that only the whole check runs.
+    // Confirm on the change's base. The baseline may be newer than it, and a partial run may lack a step that only the full check
+    // performs.
     const tree = await (await Trees.open(io, checks.options.places, payload)).treeOf(payload.base);
     const [base] = (await checks.fresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
     for (const name of failing)
@@ -85,7 +89,7 @@ export async function affected(
   return { files: ran, violations };
 }
 
-/** Files of the checkout: neither links nor submodules. */
+/** Lists the checkout's tracked regular files, without links and submodules. */
 export async function tracked(directory: string, options: RunCheck): Promise<readonly string[]> {
   const env = { PATH: options.env.PATH ?? '', LC_ALL: 'C' };
   const bounds = { timeoutMs: 60_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };

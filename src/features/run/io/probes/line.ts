@@ -1,6 +1,6 @@
 /**
- * Reads what programs of goals print: lines of probes, the answer of a judge. They may be anybody's, so nothing is believed: every
- * field is checked and bounded here, and what does not fit is told with its reason instead of being guessed.
+ * Parses the output of goal programs: a probe's JSON lines and a judge's answer. The programs may be third-party, so every field
+ * is validated and size-limited. Invalid output is reported with a reason rather than repaired.
  */
 import { work } from '../../../../core/contracts/index.ts';
 
@@ -8,7 +8,7 @@ const TITLE_MAX = 500;
 const DETAIL_MAX = 4096;
 const ITEM_MAX = 300;
 const ITEMS_MAX = 500;
-const REFUSED_MAX = 20; // the first ones give a change away
+const REFUSED_MAX = 20; // the first few reasons are enough to reject a change
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 
 export type ReadLine =
@@ -16,11 +16,11 @@ export type ReadLine =
   | { readonly kind: 'task'; readonly task: work.TaskSpec }
   | { readonly kind: 'measure'; readonly measure: work.Measure }
   | { readonly kind: 'note'; readonly note: string }
-  /** How far it is, for whoever waits; not kept. */
+  /** Progress for display. It is not stored. */
   | { readonly kind: 'progress'; readonly done: number; readonly of: number }
   | { readonly kind: 'bad'; readonly why: string };
 
-/** One line of a probe's output; null for an empty one. */
+/** Parses one line of a probe's output. Returns null for an empty line. */
 export function readProbeLine(text: string, goal: string): ReadLine | null {
   if (text.trim() === '') return null;
   const line = parsed(text);
@@ -86,7 +86,7 @@ function task(value: Record<string, unknown>, goal: string): ReadLine {
   return { kind: 'bad', why: `an invalid task: ${work.TaskFound.explain(spec)[0] ?? title}` };
 }
 
-/** null when it is no answer. */
+/** Returns null if the output is not a valid answer. */
 export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly more: number }) | null {
   if (output.length > ANSWER_BYTES_MAX) return null;
   const answer = parsed(output);
@@ -96,7 +96,7 @@ export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly 
     .filter(isObject)
     .slice(0, REFUSED_MAX)
     .map(({ rule, detail }) => ({ rule: String(rule).slice(0, 60), detail: String(detail).slice(0, DETAIL_MAX) }));
-  if (refused.length === 0 && answer.refused.length > 0) return null; // a refusal that cannot be read is still one
+  if (refused.length === 0 && answer.refused.length > 0) return null; // an unreadable rejection must not count as approval
   return { closed: closed.toSorted().slice(0, ITEMS_MAX), more: Math.max(0, closed.length - ITEMS_MAX), refused };
 }
 

@@ -1,6 +1,7 @@
 /**
- * The long-living programs of one run: a warm compiler. Started when first asked for, under the run's sandbox, gone with the run.
- * A service is a convenience: who cannot reach it does the work alone, so nothing here ever fails a run.
+ * Manages a run's services: long-running helper programs of goals, such as a warm compiler. They start on first use in the run's
+ * sandbox and stop with the run. A service is only an optimisation, and a client that cannot reach it does the work itself, so a
+ * failing service never fails the run.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, realpath, rm } from 'node:fs/promises';
@@ -10,8 +11,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 import { childEnv } from '../../adapters/environment/index.ts';
 
-const READY_MS = 10_000; // a compiler loads its library in one or two seconds on a busy machine
-const STARTS_MAX = 5; // a program that keeps dying is not worth more
+const READY_MS = 10_000; // a compiler needs one or two seconds to load on a busy machine
+const STARTS_MAX = 5; // give up on a service that keeps crashing
 const LIFE_MS = 24 * 60 * 60_000;
 
 export interface ServicesOptions {
@@ -24,16 +25,20 @@ export interface ServicesOptions {
 }
 
 export interface Services {
-  /** Variables with the sockets' paths: `SKEIN_SERVICE_TYPES`. Waits until the services listen, or are known not to. */
+  /**
+   * Returns the variables with the socket paths, such as `SKEIN_SERVICE_TYPES`. Waits until each service is listening or has
+   * failed to start.
+   */
   variables(): Promise<Readonly<Record<string, string>>>;
-  /** Where the sockets are; null where there are no services. A sandbox must let its programs see it. */
+  /** The directory of the sockets, or null if there are no services. Sandboxed clients must be given access to it. */
   readonly directory: string | null;
   close(): Promise<void>;
 }
 
 export function services(options: ServicesOptions): Services {
   const { specs } = options;
-  // Short, because a socket's path ends at 107 bytes; the same for every sitting of a run, so that a crash leaves one at most.
+  // Keep the name short, because socket paths are limited to 107 bytes. It is the same for every session of a run, so crashes
+  // leave at most one directory behind.
   const name = createHash('sha256').update(`${options.repository}\0${options.run}`).digest('hex').slice(0, 12);
   const directory = specs.length === 0 ? null : join(tmpdir(), `skein-s-${name}`);
   const stop = new AbortController();
@@ -58,7 +63,7 @@ export function services(options: ServicesOptions): Services {
       sandbox: { mode: options.sandbox, writable: [home], network: false },
       signal: stop.signal,
       label: `service ${spec.name}`,
-      onStdout: () => answer(true), // its first word is that it listens
+      onStdout: () => answer(true), // its first output signals that it is listening
     });
     const over = (): void => {
       alive.delete(spec.name);
