@@ -1,6 +1,7 @@
 /**
- * Keeps a weakened test in force. A change that edits tests lands when their previous version still passes, so one task could weaken
- * a test and the next one break what it tested. The previous version is therefore run against the later changes of the run too.
+ * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their previous version still
+ * passes, so one task could weaken a test and the next could break what it tested. The previous version is therefore also run
+ * against the run's later changes.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Accepted } from '../io/checks/index.ts';
@@ -11,10 +12,16 @@ import type { TrialRuns } from './trial-runs.ts';
 
 type EarlierTests = Accepted['earlier'][number];
 
-/** Each version costs a run of the tests for every later change. The oldest is always kept: it has the tests that the run began with. */
+/**
+ * Each stored version costs one test run for every later change. The oldest is always kept, because it has the tests that the run
+ * started with.
+ */
 const VERSIONS_MAX = 3;
 
-/** Why the change needs review, and the versions as they stand if it lands nevertheless. */
+/**
+ * Runs the stored test versions against the change. Returns the reasons for review, and the updated versions to store if the
+ * change lands anyway.
+ */
 export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.ReviewReason[]; earlier: EarlierTests[] }> {
   const { tree } = runs.accepted.payload;
   const review: work.ReviewReason[] = [];
@@ -37,13 +44,15 @@ export interface TestEdit {
   readonly change: Change;
   /** The checks before the change. */
   readonly checks: readonly work.CheckSpec[];
-  /** The new code with the previous tests. */
+  /** The tree with the new code and the previous tests. */
   readonly restored: string;
-  /** Changed files that count as code, and that a check runs or reads. */
+  /** Changed files that are classified as code, but that a check runs or reads. */
   readonly operands: readonly string[];
 }
 
-/** `earlier` with the tests that this change replaces, unless it only adds tests or the newest version already has them. */
+/**
+ * Adds the tests that this change replaces to `earlier`, unless it only adds tests or the newest stored version already has them.
+ */
 export async function withReplacedTests(
   runs: TrialRuns,
   earlier: readonly EarlierTests[],

@@ -1,6 +1,7 @@
 /**
- * The closer look at a change whose checks pass: its previous tests run against its code, to find what needs review, and its tests and
- * task checks run against the previous code, to find what verifies it. Every run goes through the verdict cache.
+ * Examines a change whose checks pass. It runs the previous tests against the new code, to find weakened tests that need review.
+ * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. All runs
+ * use the verdict cache.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
@@ -71,10 +72,10 @@ class Examination {
     const { compared, guards } = this.#accepted;
     const pairs = [
       ...compared.flatMap(({ before, after }) => (before === null || isSetAside(before) ? [] : [{ before, after }])),
-      // Of a landed task's check, all that is known is that it passed.
+      // For a landed task's check, the only known baseline is that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
-    // Under their present names, with their previous commands.
+    // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
     const use = this.#single.altersChecks ? await this.#runs.use(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
@@ -98,7 +99,7 @@ class Examination {
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
     let { earlier }: Pick<Examined, 'earlier'> = ofEarlier;
-    // Whoever accepts tests whose previous version fails has given that version up.
+    // Store the replaced tests only if they still pass. Approving a change that fails them means that they are abandoned.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
@@ -123,7 +124,8 @@ class Examination {
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
     if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
       return failures;
-    // No name shows what was wrong, so only the code may repair it. A repaired script shows its worth by the tests that it names.
+    // The check failed before and passes only with the edits. Without named tests, only a code change counts as a fix. An edited
+    // script is trusted if it now reports named tests.
     const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
     const isUnnamed = before.tests === null || before.findings.length > 0;
     const isSilenced = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
@@ -131,7 +133,9 @@ class Examination {
     return isSilenced && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
   }
 
-  /** The previous tests again, with the files whose role is in doubt on the other side. */
+  /**
+   * Runs the previous tests again, with the opposite classification for files that could be either code or part of the checks.
+   */
   async #withOtherRoles(
     use: CheckUse,
     specs: readonly work.CheckSpec[],
@@ -155,7 +159,7 @@ class Examination {
     return [];
   }
 
-  /** null when the tree's dependencies cannot be installed. */
+  /** Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be installed. */
   async #runPrevious(
     restored: Swapped,
     befores: readonly Verdict[],
@@ -165,7 +169,7 @@ class Examination {
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
     return this.#runs.verdicts(restored.tree, specs, {
-      // How the previous tests are formatted says nothing about the new code.
+      // Skip style checks, since the formatting of the previous tests says nothing about the new code.
       wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
       before: (check) => byName.get(check),
       blames: (previous) => {
@@ -175,7 +179,10 @@ class Examination {
     });
   }
 
-  /** The task's own checks have no baseline. They run on the parent only when their previous version fails on the new code. */
+  /**
+   * Finds task checks that pass only because the change edited their files. They have no baseline, so they run on the parent
+   * commit, but only if their previous version fails on the new code.
+   */
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
     const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
     if (own.length === 0) return [];
@@ -198,7 +205,8 @@ class Examination {
       const before = parent?.get(after.check);
       if (before === undefined) return [];
       if (before.status !== 'green' && before.tests === null) {
-        // A selected test or a package script may simply be new. A script that the check names and that was rewritten is not.
+        // A selected test or a package script may simply be new. Report only an existing script that the check names and the
+        // change rewrote.
         const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
         return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
       }
@@ -211,7 +219,10 @@ class Examination {
     return editedTests(failures, [...restored.tests, ...restored.settings]);
   }
 
-  /** Says whether the task claims by name the file that held a test; where that file is unknown, every file that was restored. */
+  /**
+   * Returns a test of whether the task's claims explicitly name the file that contained a given test. If that file is unknown,
+   * they must name every restored file.
+   */
   async #claimTest(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);
     const files = [...(restored?.tests.filter(({ before }) => before !== null) ?? []), ...(restored?.settings ?? [])];
@@ -226,7 +237,7 @@ class Examination {
     };
   }
 
-  /** `testsOf`: the commit or tree whose checks `specs` are. */
+  /** Combines one side's code with the other side's tests. `checksTree` is the commit or tree that defines `specs`. */
   async #swap(testsOf: string, specs: readonly work.CheckSpec[], codeOf: 'before' | 'after'): Promise<Swapped> {
     return swapTests(await this.#readChange(), await this.#runs.use(testsOf, specs), codeOf);
   }

@@ -1,4 +1,7 @@
-/** Runs the `regenerate` command on one tree, in a fresh checkout and the sandbox of a check, and collects what it wrote. */
+/**
+ * Runs the `regenerate` command of skein.yaml, which rebuilds derived files, on one tree. It uses a fresh checkout and the same
+ * sandbox as a check, and collects the files that the command wrote.
+ */
 import { copyFileSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -14,13 +17,13 @@ import { type Checks, runCheck, type TreeOfRun } from '../io/index.ts';
 export interface GeneratorNeeds {
   readonly places: Places;
   readonly checks: (repository: string) => Checks;
-  /** Replaces the secrets that the run passes to its programs. */
+  /** Masks the secrets that the run passes to its programs. */
   readonly mask: (text: string) => string;
 }
 
 export type Generated =
   | { readonly ok: true; readonly tree: string }
-  /** `started` is false when the dependencies could not be installed without the network. */
+  /** `started` is false if the dependencies could not be installed without the network. */
   | { readonly ok: false; readonly cause: string; readonly output: string; readonly started: boolean };
 
 const PATHS_NAMED = 3;
@@ -35,7 +38,7 @@ export async function generate(needs: GeneratorNeeds, of: TreeOfRun & work.Regen
     if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
     if (ready.failed !== null) return failed(ready.failed.cause, ready.failed.tail);
     const collection = { ...of, workspace: checkout.directory, base, baseTree: of.tree };
-    // What the setup line, the dependencies and granted files put there is not the command's doing.
+    // Files from the setup command, the dependencies and `sandbox.files` are not the command's output.
     const prepared = new Set((await collect(io, needs.places, { ...collection, takes: () => false })).left);
     const { command, timeout } = of;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
@@ -60,7 +63,9 @@ export async function generate(needs: GeneratorNeeds, of: TreeOfRun & work.Regen
   return generated;
 }
 
-/** A copy outside the sandbox, with its time, saves reading every file again. */
+/**
+ * Copies the index, with its timestamps, to a place outside the sandbox, so that collecting the output need not read every file.
+ */
 function keepIndex(checkout: string, base: string): void {
   const [index, kept] = [join(checkout, '.git', 'index'), baseIndexOf(dirname(checkout), base)];
   const { atime, mtime } = statSync(index);

@@ -1,14 +1,20 @@
-/** Finds the changed files that count as code and may decide a verdict, such as expected values that only tests read. */
+/**
+ * Finds changed files that are classified as code but may determine a check's verdict, such as expected values that only tests
+ * read.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { git, type GitIo, repositoryAt } from '../adapters/repository/git.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { isReadByTests, mayJudge, referencesTo } from '../core/screening/doubtful-files.ts';
 
-/** Patterns on one command line, and the matches that are read. Beyond either, every data file may hold expected values. */
+/**
+ * Limits on the search patterns and on the size of the matches. If either is exceeded, every data file is assumed to contain
+ * expected values.
+ */
 const REFERENCES_MAX = 1_000;
 const MATCH_BYTES_MAX = 16 * 1024 * 1024;
 
-/** `base`: the commit or tree that the change stands on. */
+/** `base` is the commit or tree that the change is based on. */
 export async function judgingFiles(
   io: GitIo,
   { repository, base }: { readonly repository: string; readonly base: string },
@@ -16,7 +22,7 @@ export async function judgingFiles(
   use: CheckUse,
 ): Promise<string[]> {
   const found = files.flatMap(({ path }) => (mayJudge(path, use) ? [path] : []));
-  // Expected values hide a break only when they change together with something else.
+  // Editing expected values can hide a regression only if another file changes too.
   const edited = files.length < 2 ? [] : files.filter(({ path, status }) => status !== 'added' && !found.includes(path));
   const data = edited.map(({ path }) => path).filter((path) => referencesTo(path).length > 0);
   const references = [...new Set(data.flatMap(referencesTo))];

@@ -1,6 +1,6 @@
 /**
- * Keeps the checks of landed tasks cheap in a long run, where all of them run again for every later change. Starting a sandbox costs
- * far more than a `grep` or `test`, so those share one, and many passing checks are reported as one verdict.
+ * Reduces the cost of landed tasks' checks ("guards"), all of which run again for every later change. Starting a sandbox costs
+ * far more than a `grep` or `test`, so such commands share one, and the passing checks are reported as a single verdict.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -10,21 +10,24 @@ import { inspectsFiles } from '../io/checks/index.ts';
 type Check = ActivityFunction<work.CheckPayload, work.CheckResult>;
 type Guard = NonNullable<work.CheckPayload['guards']>[number];
 
-/** Up to this many are run and reported one by one. */
+/** Up to this many guards are run and reported individually. */
 const SEPARATE_MAX = 4;
 /** Linux allows 128 KiB in one argument, and a character takes up to three bytes. */
 const LINE_LENGTH_MAX = 32 * 1024;
-/** How the check activity begins the name of a landed task's check. */
+/** The prefix that the check activity gives to the name of a landed task's check. */
 const PREFIX = 'check of task ';
-/** In place of a task id, which has no spaces. */
+/** Stands in for the task id of a group. It cannot clash with a real id, which has no spaces. */
 const SEVERAL = 'list in one sandbox';
 
-/** Gives the same outcome as `check`. If checks that share a sandbox fail, each runs again alone, so that the error names it. */
+/**
+ * Wraps the check activity without changing its outcome. If a group fails, its checks are rerun individually so that the error
+ * names the one that failed.
+ */
 export function groupingLandedChecks(check: Check): Check {
   return async (payload, io) => {
     const { guards = [], single } = payload;
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
-    // A change to the checks is compared with each check's previous version.
+    // Do not group if the change alters the checks, because each is then compared with its previous version.
     let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: grouped(guards) }, io);
     const failed = result.verdicts.some(({ check: name, status }) => name.startsWith(PREFIX + SEVERAL) && status !== 'green');
     if (failed) result = await check(payload, io);
@@ -32,7 +35,7 @@ export function groupingLandedChecks(check: Check): Check {
   };
 }
 
-/** Only neighbours are joined, because a check may look at what the one before it built. */
+/** Groups only adjacent checks, because a check may inspect what the previous one built. */
 function grouped(guards: readonly Guard[]): Guard[] {
   const groups: { members: Guard[]; line: string | null }[] = [];
   for (const guard of guards) {

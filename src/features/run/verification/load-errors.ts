@@ -1,7 +1,10 @@
-/** Tells from a check's output whether it failed by running, or only because code did not compile or a name was missing. */
+/**
+ * Determines from a check's output whether its tests really ran and failed, or only failed because code did not compile or a name
+ * was missing.
+ */
 import { baseName } from '../core/screening/file-roles.ts';
 
-/** Longer lines are data, not messages. */
+/** Longer lines are probably data, and are truncated before matching. */
 const LINE_CHARS_MAX = 1000;
 
 const COMPILE_ERROR = [
@@ -25,12 +28,12 @@ export function hasCompileError(output: string): boolean {
   return linesOf(output).some((line) => COMPILE_ERROR.some((pattern) => pattern.test(line)));
 }
 
-/** The functions, classes, attributes and parameters that the output says do not exist. */
+/** Returns the functions, classes, attributes and parameters that the output reports as missing. */
 export function missingNames(output: string): string[] {
   return [...new Set(linesOf(output).flatMap((line) => MISSING_NAME.flatMap((pattern) => pattern.exec(line)?.[1] ?? [])))];
 }
 
-/** True when the output says that one of these source files, or its module, does not exist. */
+/** Whether the output reports one of these source files, or its module, as missing. */
 export function missesFile(output: string, paths: readonly string[]): boolean {
   const modules = paths.map((path) => baseName(path.replace(/\/(?:index|__init__)\.\w+$/, '')).replace(/\.\w+$/, ''));
   return linesOf(output).some((line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)));

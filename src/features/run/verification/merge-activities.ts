@@ -1,4 +1,7 @@
-/** What the activities `work.baseline` and `work.take` do in addition for a task that merges another commit. */
+/**
+ * Extends the activities `work.baseline` (initial checks) and `work.take` (collecting the agent's change) for a task that merges
+ * another commit.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import type { WorkTable } from '../activity-options.ts';
@@ -16,7 +19,9 @@ import { ConflictedText, type Side } from '../core/screening/resolutions.ts';
 const MARKED_MAX = 20;
 const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
 
-/** Merges, and runs the checks on the other commit alone, so that what fails there is not blamed on the task. */
+/**
+ * Prepares the merge, and takes the baseline on the other commit alone, so that its existing failures are not blamed on the task.
+ */
 export function mergingBaseline(places: Places, baseline: WorkTable['work.baseline']): WorkTable['work.baseline'] {
   return async ({ merge, ...payload }, io) => {
     if (merge === undefined) return baseline(payload, io);
@@ -28,7 +33,7 @@ export function mergingBaseline(places: Places, baseline: WorkTable['work.baseli
   };
 }
 
-/** Rejects a resolution that leaves markers, and holds one that drops a side's work. */
+/** Rejects a resolution that leaves conflict markers, and holds for review one that discards a side's changes. */
 export function resolutionTake(places: Places, take: WorkTable['work.take']): WorkTable['work.take'] {
   return async (payload, io) => {
     const { merge, spec } = payload;
@@ -45,7 +50,7 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       filesOf(io, options, (await readCommit(io, commit, options)).tree);
     const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
     const [before, after] = [await filesOf(io, options, merged.tree), await filesOf(io, options, taken.tree)];
-    // A submodule has no text.
+    // Returns '' for a missing file or a submodule, which has no blob.
     const textOf = async (id?: string): Promise<string> => (id ? (await git(io, ['cat-file', 'blob', id], options)).out : '');
     const marked: work.Violation[] = [];
     const dropped: work.ReviewReason[] = [];
@@ -66,7 +71,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       else if (text.hasConflicts && id === undefined)
         dropped.push({ kind: 'incomplete', detail: `${path}: the merge deletes it` });
     }
-    // Leaving a binary or deleted file as it is may be the resolution.
+    // An unedited merge is an empty change, unless the conflicts have no markers. Leaving a binary or deleted file as it is can
+    // be a valid resolution.
     if (taken.tree === merged.tree && (merged.ok || marked.length > 0))
       return { ...taken, files: [], filesTotal: 0, violations: [UNCHANGED], review: [] };
     const violations = [...marked.slice(0, MARKED_MAX), ...taken.violations.filter(({ rule }) => rule !== 'empty-change')];

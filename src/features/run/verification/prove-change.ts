@@ -1,6 +1,7 @@
 /**
- * Finds what verifies a change: a test or task check that runs and fails without it, and passes with it. A test that could not load
- * without the change, or missed one of its names, counts only if it also fails when the new functions are emptied.
+ * Finds evidence that verifies a change: a test or task check that runs and fails without the change, and passes with it. A test
+ * that failed without the change only because it could not load, or used a new name, is "unproven". It counts only if it also
+ * fails when the new functions are emptied (made to return at once).
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/index.ts';
@@ -13,12 +14,15 @@ import { hasCompileError } from './load-errors.ts';
 import { type Change, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
-/** A test of a bug may hang on the old code. It gets this many times what it takes on the new code, and at least the minimum. */
+/**
+ * A regression test may hang on the old code. Its timeout is this multiple of its duration on the new code, but at least the
+ * minimum below.
+ */
 const OLD_CODE_TIME_FACTOR = 10;
 const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
-/** A test that starts to pass although no code changed is probably flaky, so it has to do that this many more times. */
+/** A test that starts passing although no code changed is probably flaky, so it must repeat that result this many times. */
 const ROUNDS_WITHOUT_CODE = 4;
-/** In place of a test's name: the check as a whole. */
+/** Used in place of a test name to mean the whole check. */
 const WHOLE = '';
 
 export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
@@ -26,7 +30,7 @@ export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
 export class Proof {
   readonly #runs: TrialRuns;
   readonly #change: () => Promise<Change>;
-  /** By check: tests that pass with the change and gave no result of their own without it. */
+  /** The unproven tests of each check: those that pass with the change, but gave no meaningful result without it. */
   readonly #unproven = new Map<string, Set<string>>();
   #added: Promise<AddedCode> | null = null;
 
@@ -35,7 +39,7 @@ export class Proof {
     this.#change = change;
   }
 
-  /** `histories`: the checks whose previous version could run on the new code. */
+  /** Tries each kind of evidence in turn. `histories` covers the checks whose previous version could be run on the new code. */
   async find(histories: readonly CheckHistory[], changesTests: boolean): Promise<Evidence> {
     const steps = [() => this.#repaired(histories), () => this.#onOldCode(changesTests), () => this.#onEmptiedCode()];
     for (const step of steps) {
@@ -45,7 +49,7 @@ export class Proof {
     return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => named(check, [...tests])) };
   }
 
-  /** Tests that failed at the baseline and pass now, in their previous version too. */
+  /** Finds tests that failed in the baseline and now pass, in their previous version too. */
   async #repaired(histories: readonly CheckHistory[]): Promise<string[]> {
     const { compared, payload } = this.#runs.accepted;
     const found: string[] = [];
@@ -67,7 +71,10 @@ export class Proof {
     return found;
   }
 
-  /** The baseline may be hours old, and from a busy machine. Both trees run again, one after the other. */
+  /**
+   * Returns the tests that again fail on the old tree and pass on the new one. The baseline may be hours old or from a busy
+   * machine.
+   */
   async #reproduced(check: string, tests: readonly string[]): Promise<readonly string[]> {
     if (tests.length === 0) return [];
     const { compared } = this.#runs.accepted;
@@ -106,7 +113,7 @@ export class Proof {
     const looking = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
     const running = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
     if (changesTests || running.length > 0) {
-      // With the new tests and scripts in place, nothing fails merely because its file is new.
+      // Run the new tests and scripts on the old code, so that nothing fails merely because its file is new.
       const shared = this.#sharedSpecs();
       const all = [...shared, ...running];
       const swapped = await swapTests(await this.#change(), await this.#runs.use(payload.tree, all), 'before');
@@ -115,7 +122,7 @@ export class Proof {
         const found = await this.#failingTaskChecks(swapped.tree, all, running, hasNewTests);
         if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
         if (found.length > 0) return found;
-        // Tests inside a new source file cannot be separated from it.
+        // Tests inside a new source file cannot be separated from it, so they stay unproven.
         if (changesTests && !hasNewTests)
           for (const { before, after } of compared)
             if (before?.status === 'green' && before.tests !== null && after !== null)
@@ -124,7 +131,7 @@ export class Proof {
     }
     if (looking.length === 0) return [];
     const { oldTree, files } = await this.#change();
-    // A check that names no changed file may look at what the run's checks build.
+    // A check that names no changed file may inspect build output, so the run's checks must run first.
     const needsBuild = looking.some(({ command }) => !files.some(({ path }) => command.includes(path)));
     const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
     return this.#failingTaskChecks(oldTree, [...builders, ...looking], looking, false);
@@ -144,7 +151,7 @@ export class Proof {
     });
     const found: string[] = [];
     for (const old of verdicts?.values() ?? []) {
-      // Without an exit code it was killed, timed out or never started.
+      // A null exit code means that it was killed, timed out or never started, which is no evidence.
       if (old.exitCode === null || old.exitCode === 0 || this.#runs.unstable.some((test) => test.startsWith(old.check))) continue;
       const now = this.#now(old.check);
       if (!runsTests(now.spec) || (await this.#ranAndFailed(old, now, hasNewTests)).length > 0) found.push(old.check);
@@ -152,7 +159,7 @@ export class Proof {
     return found;
   }
 
-  /** New or edited tests that fail on the old code, twice. */
+  /** Finds new or edited tests that fail twice on the old code. */
   async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
     const setAside = this.#runs.accepted.compared.flatMap(({ before }) =>
       before !== null && isSetAside(before) ? [before.check] : [],
@@ -168,8 +175,8 @@ export class Proof {
   }
 
   /**
-   * The tests that pass in `now` and failed in `old` by running. Those that gave no result of their own are kept as unproven.
-   * `only` limits both to these names.
+   * Returns the tests that pass in `now` and really ran and failed in `old`. Those without a meaningful result in `old` are
+   * recorded as unproven. A non-empty `only` restricts both to those names.
    */
   async #ranAndFailed(
     old: Verdict,
@@ -187,7 +194,7 @@ export class Proof {
     return [];
   }
 
-  /** False when the failures of `old` may only show that code, a name or a package was missing. */
+  /** Returns false if the failures in `old` may be caused only by missing code, names or packages. */
   async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
     const output = await this.#outputOf(old);
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
@@ -196,7 +203,7 @@ export class Proof {
     return !(await (await this.#addedCode()).explains(output, hasNewTests));
   }
 
-  /** The tests that pass in `now`, and passed neither at the baseline nor in `old`. */
+  /** Returns the tests that pass in `now`, but passed neither in the baseline nor in `old`. */
   #newPassing(now: Described, old: Verdict | null): string[] {
     const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before ?? null;
     const known = new Set([...passingToo(before, now), ...passingToo(old, now)]);
@@ -209,7 +216,7 @@ export class Proof {
     if (steady.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...steady]));
   }
 
-  /** The tests that pass in `now` and that the runner reports as failed in `old`, other than files that did not load. */
+  /** Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. */
   #failures(old: Verdict, now: Verdict): readonly string[] {
     const { tests, whole } = proofOf(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
     const ran = tests.filter((test) => !old.findings.some((finding) => finding.startsWith(`${test}: `)));
@@ -218,7 +225,7 @@ export class Proof {
     return loads && (countsOf(now) === null || (countsOf(old)?.failed ?? 0) > 0) ? [WHOLE] : [];
   }
 
-  /** Unproven tests that fail by running, twice, when the new functions are emptied. */
+  /** Finds unproven tests that run and fail, twice, when the new functions are emptied. */
   async #onEmptiedCode(): Promise<string[]> {
     if (this.#unproven.size === 0) return [];
     const added = await this.#addedCode();
@@ -236,7 +243,8 @@ export class Proof {
       const tests = proved(emptied);
       const isOwn = taskChecks.some(({ check }) => check === emptied.check);
       if (tests.includes(WHOLE)) {
-        // A script may stop at a linter, and existing tests may fail because existing code calls the new functions.
+        // A failure of the whole check needs more support. The script may have stopped at a linter, or existing tests may fail
+        // because existing code calls the new functions.
         const output = await this.#outputOf(emptied);
         const ran = countsOf(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
         const { failing = [] } = emptied;
@@ -251,7 +259,7 @@ export class Proof {
     return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : limited(after)));
   }
 
-  /** The verdict of a check on the changed tree. */
+  /** Returns a check's verdict on the changed tree. */
   #now(check: string): Described {
     const { compared, taskChecks } = this.#runs.accepted;
     return [...compared.flatMap(({ after }) => after ?? []), ...taskChecks].find((verdict) => verdict.check === check)!;
@@ -261,7 +269,7 @@ export class Proof {
     return (this.#added ??= this.#change().then((change) => AddedCode.read(change)));
   }
 
-  /** Only the last lines when the whole output is no longer stored. */
+  /** Returns a verdict's full output, or only its tail if the output is no longer stored. */
   async #outputOf({ output, tail }: Verdict): Promise<string> {
     const whole = output === null ? null : await this.#runs.io.blobs.get(output).catch(() => null);
     return whole?.toString('utf8') ?? tail;
@@ -272,7 +280,7 @@ function limited({ spec, durationMs }: Described): work.CheckSpec {
   return { ...spec, timeout: Math.min(spec.timeout, Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs)) };
 }
 
-/** The tests of `now` that passed in `other`, by their names in `now`. */
+/** Returns the tests that passed in `other`, under their names in `now`. */
 function passingToo(other: Verdict | null, now: Verdict): string[] {
   return pairTests(other?.tests ?? null, now.tests).flatMap(({ before, after }) =>
     before?.state === 'pass' ? (after?.name ?? []) : [],

@@ -1,6 +1,7 @@
 /**
- * A check that names no tests passes when the code under test ends its process with exit code 0. To see whether a check reaches an
- * exit that a change adds, it is run once more with that exit made to fail.
+ * Detects a change that makes a check pass by exiting early. A check that reports no test names passes if the code under test
+ * exits the process with code 0. To see whether such a check reaches an exit that the change adds, it is rerun with that exit
+ * changed to fail.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, checksStyle, inspectsFiles, type Verdict } from '../io/checks/index.ts';
@@ -41,7 +42,10 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
     }));
 }
 
-/** node:test reports a file of bare assertions as one test, under the file's name. */
+/**
+ * Whether a passing check reports no individual tests. node:test reports a file of top-level assertions as one test named after
+ * the file, which does not count.
+ */
 function isBlind({ status, tests, counts }: Verdict, { command }: work.CheckSpec): boolean {
   if (status !== 'green' || checksStyle(command) || inspectsFiles(command)) return false;
   return tests === null ? counts === null : Object.keys(tests).some((name) => /^\S+\.[cm]?[jt]s$/.test(name));

@@ -1,6 +1,6 @@
 /**
- * The activities `work.compose` and `work.baseline` of a run that regenerates derived files. The command's output is part of the
- * composed commit, so the checks judge it and no second commit follows the landing.
+ * Extends the activities `work.compose` and `work.baseline` for a run that regenerates derived files. The `regenerate` command's
+ * output becomes part of the composed commit, so the checks cover it and no second commit is needed after landing.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
@@ -26,7 +26,7 @@ export function regenerating(needs: Needs, baseline: Baseline): { readonly basel
   return {
     compose: (payload, io) =>
       payload.regenerate === undefined ? plain(payload, io) : compose(needs, payload, payload.regenerate, io),
-    // A command that does not work is found before an agent is paid.
+    // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
     baseline: async (payload, io) => {
       const measured = await baseline(payload, io);
       if (payload.regenerate === undefined) return measured;
@@ -82,8 +82,8 @@ async function compose(
 }
 
 /**
- * Whether the command overwrites the lines in conflict, so that it does not matter which side is kept. A file may be only partly
- * generated, like a README with a table of contents, and a conflict in its hand-written part is a real one.
+ * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. A file may be only partly
+ * generated, like a README with a table of contents, and a conflict in its hand-written part is real.
  */
 async function losesNothing(
   generated: Generated,
@@ -94,7 +94,8 @@ async function losesNothing(
   if (!generated.ok || theirs === null) return false;
   const other = await run(theirs);
   if (!other.ok || other.tree === generated.tree) return other.ok;
-  // Output with a timestamp never agrees, so the comparison says nothing about it.
+  // If the output is not reproducible, for example because of a timestamp, the difference proves nothing and the conflict is
+  // accepted.
   const again = await run(ours);
   return again.ok && again.tree !== generated.tree;
 }

@@ -1,9 +1,12 @@
-/** The activity `work.review`: the run's reviewer agent compares a diff with its task, in a workspace that is thrown away. */
+/**
+ * Implements the `work.review` activity, in which the run's reviewer agent compares a diff with its task in a throwaway
+ * workspace.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import type { WorkTable } from '../activities.ts';
 
-const DIFF_BYTES_MAX = 48 * 1024; // with the task it must fit into one argument of a command
+const DIFF_BYTES_MAX = 48 * 1024; // the diff and the task must fit in one command line argument
 const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*)$/i;
 
 export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
@@ -19,7 +22,7 @@ export function reviewerActivity(table: WorkTable): ActivityFunction<work.Review
       );
       return { ...result, hold: holdOf(result) };
     } finally {
-      // A workspace that stays behind goes with the run's other clones.
+      // Ignore failures. A leftover workspace is deleted with the run's other clones.
       await table['work.discard'](place, io).catch(() => null);
     }
   };
@@ -39,14 +42,20 @@ function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
   ].join('\n\n');
 }
 
-/** The reason of a reviewer that judged the change and held it; null if it passed the change or gave no verdict. */
+/**
+ * Returns the reason if the reviewer completed its review and held the change. Returns null if it passed the change or gave no
+ * verdict.
+ */
 export function objectionOf(result: work.ReviewerResult): string | null {
   const { ended, exitCode, said, tail, touched, provider, hold } = result;
   const isVerdict = VERDICT.test((said ?? tail).trim().split('\n').at(-1)!);
   return isVerdict && ended === 'exit' && exitCode === 0 && touched.length === 0 && provider === undefined ? hold : null;
 }
 
-/** Only a reviewer that ends normally with a passing verdict on its last line lets a change through. */
+/**
+ * Returns why the change must be held for a person, or null. A change passes only if the reviewer exits normally with a passing
+ * verdict on its last line.
+ */
 export function holdOf({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;
   const words = (said ?? tail).trim();

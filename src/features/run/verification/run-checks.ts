@@ -1,4 +1,4 @@
-/** The activities `work.baseline` and `work.check`: checks on this machine, judged by the landing rule. */
+/** Assembles the activities `work.baseline` and `work.check`, which run the checks on this machine and apply the landing rule. */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
 import { checkOutTree } from '../adapters/index.ts';
@@ -20,7 +20,7 @@ const failure = (violations: readonly work.Violation[], verdicts: readonly work.
 
 export function runChecks({ places, passEnv, access, say }: WorkTableOptions): RunChecks {
   const checksOf = new Map<string, Checks>();
-  /** One per repository: it keeps the turn of checks that disturb each other. */
+  /** One `Checks` instance per repository, because it serializes checks that conflict with each other. */
   const checks = (repository: string): Checks => {
     let found = checksOf.get(repository);
     if (found === undefined) {

@@ -1,4 +1,7 @@
-/** Screens a committed change: its diff first, and then the files and tests that the diff gives reason to read. */
+/**
+ * Screens a committed change for violations and reasons for review. It analyses the diff first, and then reads only the files and
+ * tests that the diff points to.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { PureThread } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../adapters/index.ts';
@@ -17,7 +20,7 @@ type Place = Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards' 
   readonly spec: Pick<work.TaskSpec, 'title' | 'text' | 'claims' | 'checks'>;
 };
 
-/** Where test cases can be. The rest of a large repository is not searched. */
+/** Pathspecs of files that may contain test cases. The rest of the repository is not searched. */
 const TEST_PATHS = [':(icase)*test*', ':(icase)*spec*', ':(icase)*e2e*', ':(icase)*cy*', '*IT.*', '*.rs'];
 
 export async function screenChange(
@@ -47,7 +50,7 @@ export async function screenChange(
   };
 }
 
-/** The tests of the commit, old and new, that mention what these branches compare with. */
+/** Reads the commit's test files, old and new, that mention the values that these new conditional branches compare against. */
 async function testsAbout(branches: readonly Branch[], place: Place, commit: string, io: GitIo): Promise<Map<string, string>> {
   if (branches.length === 0) return new Map();
   const { commonDir } = await repositoryAt(io, place.repository);

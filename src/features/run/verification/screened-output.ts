@@ -1,4 +1,7 @@
-/** Screens what the `regenerate` command wrote. An agent can edit the command's sources, and so decide its output. */
+/**
+ * Screens the output of the `regenerate` command like any other change, because an agent can control it by editing the command's
+ * sources.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
 import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
@@ -16,7 +19,9 @@ export interface Output extends work.OutputScreening {
   readonly after: string;
 }
 
-/** Generated code usually turns off linters, and is often large, minified or binary. */
+/**
+ * Review reasons that are ignored here, because generated code usually disables linters and is often large, minified or binary.
+ */
 const USUAL_IN_OUTPUT: ReadonlySet<work.ReviewKind> = new Set(['suppression', 'unreadable', 'stray-file']);
 
 export async function screenOutput(

@@ -1,4 +1,7 @@
-/** The activity `work.take`: the diff of a workspace, with what screening finds in it. */
+/**
+ * Implements the `work.take` activity, which collects the change from an agent's workspace and screens it for violations and
+ * reasons for review.
+ */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
@@ -9,9 +12,9 @@ import { commentsOnlyReasons } from './comments-only.ts';
 import { screenChange } from './screen-change.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
-const FILES_MAX = 200; // in an outcome, which holds 64 KiB; the patch has all of them
+const FILES_MAX = 200; // an activity outcome is limited to 64 KiB; the patch lists all files
 const LEAKS_MAX = 10;
-/** Files with credentials are small. */
+/** Only small files are compared, since credential files are small. */
 const COMPARED_BYTES_MAX = 64 * 1024;
 
 export function screenedTake({
@@ -44,7 +47,10 @@ export function screenedTake({
   };
 }
 
-/** The granted files among `written`, and exact copies of them: `.env is`, `.env.example is a copy of .env,`. */
+/**
+ * Finds the files in `written` that `sandbox.files` granted, or that are exact copies of one. Returns message prefixes such as
+ * `.env is` and `.env.example is a copy of .env,`.
+ */
 async function leakedFiles(
   { repository, workspace }: work.TakePayload,
   written: readonly string[],
@@ -64,7 +70,7 @@ async function leakedFiles(
   return found;
 }
 
-/** '' for a file that is missing, large or blank. */
+/** Returns a file's trimmed text, or '' if it is missing, large or blank. */
 async function smallText(path: string): Promise<string> {
   const file = await stat(path).catch(() => null);
   return file?.isFile() === true && file.size <= COMPARED_BYTES_MAX

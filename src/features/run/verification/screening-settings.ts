@@ -1,4 +1,7 @@
-/** Validates what a request says about quarantine, held flags and derived files, and gives the fields of the run's specification. */
+/**
+ * Validates a run request's `hold`, `quarantine` and `regenerate` settings, and converts them to the fields of the run's
+ * specification.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';

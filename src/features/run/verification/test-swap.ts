@@ -1,4 +1,7 @@
-/** Separates a change into its code and what tests that code, and builds the trees that hold one without the other. */
+/**
+ * Separates a change into its code and its tests, and builds trees that combine the code from one side of the change with the
+ * tests from the other.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ChangedFile, FileVersion, Trees } from '../io/checks/mixed-trees.ts';
 import { type CheckUse, definesCheck } from '../core/screening/check-scripts.ts';
@@ -10,20 +13,20 @@ export interface Change {
   readonly oldTree: string;
   readonly newTree: string;
   readonly files: readonly ChangedFile[];
-  /** Verdicts with the names of tests, which show the source files and documents that hold tests. */
+  /** Verdicts whose test names reveal which source files and documents contain tests. */
   readonly verdicts: readonly work.CheckVerdict[];
 }
 
 export interface Swapped {
   readonly tree: string;
-  /** The files whose tests, and those whose scripts or settings, come from the other side. */
+  /** The files whose tests were taken from the other side. `settings` lists those whose scripts or configuration were. */
   readonly tests: readonly ChangedFile[];
   readonly settings: readonly ChangedFile[];
 }
 
 /**
- * The code and dependencies of one side of the change, with the tests, check scripts and check configuration of the other. `given`
- * overrides what the paths say.
+ * Builds a tree with the code and dependencies of the side `codeSide`, and the tests, check scripts and check configuration of
+ * the other side. `roleOverrides` replaces the path-based classification of the given files.
  */
 export async function swapTests(
   change: Change,
@@ -55,7 +58,7 @@ export async function swapTests(
   async function mixed(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
     const own = file[codeOf];
     const counterpart = file[testsOf] ?? file.renamedFrom;
-    // The tests of a file that exists on one side only are taken out; the scripts of such a package stay with it.
+    // For a file that exists on only one side, inline tests are removed, but a manifest keeps its scripts.
     const [code, other] = [trees.text(own), counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart)];
     if (own === null || code === null || other === null) return own;
     const text = mixer.mix(code, other);
@@ -72,7 +75,10 @@ function roleOf(path: string, use: CheckUse, named: ReadonlySet<string>): 'code'
   return mixerOf(path, holdsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
 }
 
-/** Base names of the files that test names begin with: `pkg/util.py::pkg.util.add`, `src/../README.md - usage`. */
+/**
+ * Returns the base names of the files that test names start with, as in `pkg/util.py::pkg.util.add` or
+ * `src/../README.md - usage`.
+ */
 function filesNamedByTests(verdicts: readonly work.CheckVerdict[]): Set<string> {
   const names = verdicts.flatMap(({ tests }) => Object.keys(tests ?? {}));
   return new Set(names.map((name) => baseName(/^\S+?\.\w+(?=::| )/.exec(name)?.[0] ?? '')));

@@ -1,4 +1,7 @@
-/** Runs checks on trees that mix the code of one version with the tests of another. Every run goes through the verdict cache. */
+/**
+ * Runs checks on trees that combine the code of one version with the tests of another, for verifying a change. All runs use the
+ * verdict cache.
+ */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
 import { type Accepted, type Checks, runChecks, Trees, type Verdict } from '../io/index.ts';
@@ -10,11 +13,11 @@ import type { Change } from './test-swap.ts';
 
 export interface Trial {
   readonly wants: (spec: work.CheckSpec) => boolean;
-  /** True for a verdict that is repeated before it counts. */
+  /** Whether a verdict must be confirmed by a rerun before it counts. */
   readonly blames: (verdict: Verdict) => boolean;
-  /** What it is compared with: an unstable test that passed there is repeated when it fails. */
+  /** The verdict to compare with. An unstable test that passed there is rerun if it fails. */
   readonly before?: (check: string) => Verdict | undefined;
-  /** True: cached verdicts are not used. */
+  /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
 }
 
@@ -32,7 +35,7 @@ export class TrialRuns {
     this.io = io;
   }
 
-  /** What does not count against the change. */
+  /** The unstable and flaky checks and tests, whose failures do not count against the change. */
   get unstable(): readonly string[] {
     return [...this.accepted.unstable, ...this.flaky].filter((name) => !this.#persistent.has(name));
   }
@@ -47,12 +50,12 @@ export class TrialRuns {
     return { trees, oldTree, newTree, files: await trees.changes(oldTree, newTree), verdicts };
   }
 
-  /** What these checks consist of in a commit or tree. */
+  /** Returns the scripts, files and tools that these checks use in a commit or tree. */
   async use(tree: string, specs: readonly work.CheckSpec[]): Promise<CheckUse> {
     return readCheckUse(await readTree(this.io, this.accepted.payload.repository, tree), specs);
   }
 
-  /** By check; null when the tree's dependencies cannot be installed. */
+  /** Runs the checks on `tree` and returns the verdicts by check name, or null if its dependencies cannot be installed. */
   async verdicts(tree: string, specs: readonly work.CheckSpec[], trial: Trial): Promise<Map<string, Verdict> | null> {
     const { payload, unstable } = this.accepted;
     const request = { ...trial, checks: specs, serial: payload.serial, unstable };
@@ -64,7 +67,7 @@ export class TrialRuns {
     return problem === null ? new Map(results.map(({ verdict }) => [verdict.check, verdict])) : null;
   }
 
-  /** What passed in `before` and fails on `tree`, one line each. Checks without a verdict in `before` are not run. */
+  /** Lists what passed in `before` and fails on `tree`, one line each. Checks without a verdict in `before` are not run. */
   async regressions(tree: string, specs: readonly work.CheckSpec[], before: ReadonlyMap<string, Verdict>): Promise<string[]> {
     const failures = (previous: Verdict): string[] =>
       previousFailures(

@@ -1,4 +1,7 @@
-/** Reads the session and errors of `copilot --output-format json`, and the tokens from its session file. */
+/**
+ * Parses the output of the Copilot CLI (`copilot --output-format json`) for its session id and errors, and its session log for
+ * token usage.
+ */
 import { object, parse, sum, text } from './json-fields.ts';
 import { fail, type JournalReader, say, type State } from './usage-state.ts';
 

@@ -1,4 +1,4 @@
-/** Reads the usage, session and errors of `pi --mode json`. */
+/** Parses the output of the pi coding agent (`pi --mode json`) for its usage, session id and errors. */
 import { micros, object, parse, sum, text } from './json-fields.ts';
 import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
 

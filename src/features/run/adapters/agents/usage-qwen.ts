@@ -1,4 +1,4 @@
-/** Reads the usage, session and errors of `qwen --output-format stream-json`. */
+/** Parses the output of Qwen Code (`qwen --output-format stream-json`) for its usage, session id and errors. */
 import { object, parse, sum, text } from './json-fields.ts';
 import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
 

@@ -1,4 +1,7 @@
-/** What the reader of each language reports about a function, and helpers for the languages that are read without a parser. */
+/**
+ * Shared types and helpers for the per-language function finders. Verification uses them to "empty" a change's new functions,
+ * making each return at once, to see whether the tests notice. The helpers are for languages that are scanned without a parser.
+ */
 
 /** Text that replaces the range from `start` to `end`. */
 export interface Edit {
@@ -9,23 +12,26 @@ export interface Edit {
 
 export interface SourceFunction {
   readonly name: string;
-  /** The same in every version of the file: the name, with its class or receiver where that is known. */
+  /** Identifies the function across versions of the file: its name, with its class or receiver if known. */
   readonly key: string;
-  /** Without comments. */
+  /** The body without comments. */
   readonly body: string;
   readonly parameters: string;
   /**
-   * Make it return at once with an empty value. The body stays behind the return, so that its imports and variables are still used.
-   * None for a function that its module needs in order to load.
+   * Edits that make the function return an empty value immediately. The original body stays after the return, so that its imports
+   * and variables are still used. There are no edits for a function that its module needs in order to load.
    */
   readonly edits: readonly Edit[];
-  /** True when its type has no empty value, so that the edits make it panic. */
+  /** True if the return type has no known empty value, so the edits make the function panic instead. */
   readonly panics?: boolean;
 }
 
 export const insertion = (at: number, text: string): Edit => ({ start: at, end: at, text });
 
-/** The position of the bracket that closes the one at `open`, in text without comments and strings; -1 when there is none. */
+/**
+ * Returns the position of the bracket that closes the one at `open`, or -1. `code` must have its comments and strings blanked
+ * out.
+ */
 export function closingBracket(code: string, open: number): number {
   let depth = 0;
   for (let at = open; at < code.length; at += 1) {
@@ -35,7 +41,7 @@ export function closingBracket(code: string, open: number): number {
   return -1;
 }
 
-/** Splits a list of types at the commas that are outside all brackets. */
+/** Splits a list of types at top-level commas. */
 export function splitTypes(list: string): string[] {
   const parts = [''];
   let depth = 0;

@@ -1,4 +1,7 @@
-/** The functions and methods of a Go file. */
+/**
+ * Finds the functions and methods in a Go file, each with the edits that make it return zero values immediately. Verification
+ * uses this to test whether a change's tests depend on its new functions.
+ */
 import { sourceViews } from '../../core/screening/source-views.ts';
 import { closingBracket, type Edit, insertion, type SourceFunction, splitTypes } from './functions.ts';
 
@@ -29,7 +32,7 @@ export function goFunctions(source: string): SourceFunction[] {
   return found.map((each) => (each.key.startsWith('.') && calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }
 
-/** -1 for a function that is written in assembly. */
+/** Returns the position of the body's opening brace, or -1 if there is no body, as for a function written in assembly. */
 function bodyStart(code: string, from: number): number {
   for (let at = from; at >= from && at < code.length && code[at] !== '\n'; at += 1) {
     if (code[at] === '{' && !/\b(?:interface|struct)\s*$/.test(code.slice(from, at))) return at;
@@ -38,7 +41,7 @@ function bodyStart(code: string, from: number): number {
   return -1;
 }
 
-/** With named results, a bare `return` gives the zero value of every type. */
+/** Names the function's results `_`, so that a bare `return` gives the zero value of each type. */
 function namedResults(text: string, start: number, end: number): Edit[] {
   const written = text.slice(start, end).trim();
   const types = written.startsWith('(') ? splitTypes(written.slice(1, -1)) : written === '' ? [] : [written];

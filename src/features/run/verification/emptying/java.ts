@@ -1,8 +1,11 @@
-/** The methods of a Java file. */
+/**
+ * Finds the methods in a Java file, each with the edit that makes it return an empty value immediately. Verification uses this to
+ * test whether a change's tests depend on its new methods.
+ */
 import { sourceViews } from '../../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction, splitTypes } from './functions.ts';
 
-/** What stands before the name of a constructor, a record, an anonymous class or a statement, where a method has its type. */
+/** Words that cannot be a return type. They precede a constructor, record, anonymous class or statement instead. */
 const NOT_A_TYPE = /^(?:public|protected|private|new|record|else|do|return|@\w+)$/;
 const STATEMENT = /^(?:if|for|while|switch|catch|try|synchronized)$/;
 const EMPTY_VALUES: readonly (readonly [RegExp, string])[] = [
@@ -11,7 +14,7 @@ const EMPTY_VALUES: readonly (readonly [RegExp, string])[] = [
   [/^(?:byte|short|char|int|long|float|double)$/, ' 0'],
 ];
 
-/** Overloads are told apart by their parameter types. A method of an anonymous class inside a method is not listed. */
+/** Overloads are distinguished by their parameter types. Methods of an anonymous class inside a method are not listed. */
 export function javaFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'c');
   const found: SourceFunction[] = [];
@@ -25,7 +28,7 @@ export function javaFunctions(source: string): SourceFunction[] {
     body.lastIndex = end + 1;
     if (end < 0 || NOT_A_TYPE.test(type) || STATEMENT.test(name) || !body.test(code)) continue;
     const close = closingBracket(code, body.lastIndex - 1);
-    // A generic constructor has `>` where a method has its type.
+    // Skip generic constructors, whose closing `>` looks like the end of a return type.
     if (close < 0 || (/^[A-Z]/.test(name) && code.includes(`class ${name}`))) continue;
     const parameters = code.slice(header.lastIndex, end);
     const types = splitTypes(parameters).map((parameter) => parameter.replaceAll(/\bfinal\b|[\w$]+$|\s/g, ''));

@@ -1,14 +1,21 @@
-/** The named functions of a JavaScript or TypeScript file. This module loads the TypeScript parser, so it is imported on demand. */
+/**
+ * Finds the named functions in a JavaScript or TypeScript file, each with the edits that make it return `undefined` immediately.
+ * Verification uses this to test whether a change's tests depend on its new functions. This module loads the TypeScript parser,
+ * so it is imported on demand.
+ */
 import ts from 'typescript-classic';
 import { sourceViews } from '../../core/screening/source-views.ts';
 import { type Edit, insertion, type SourceFunction } from './functions.ts';
 
 type Callable = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody };
 
-/** True, but not to a type checker, which would stop narrowing types in code that it knows to be unreachable. */
+/**
+ * A condition that is always true without the type checker knowing it. The checker would stop narrowing types in unreachable
+ * code.
+ */
 const ALWAYS = '0 < 1';
 
-/** Includes the functions inside other functions, such as the methods of an object that a factory returns. */
+/** Includes nested functions, such as the methods of an object that a factory returns. */
 export function javascriptFunctions(source: string, path: string): SourceFunction[] {
   const file = ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true);
   const { text } = sourceViews(source, 'javascript');
@@ -39,7 +46,7 @@ function isCallable(node: ts.Node): node is Callable {
   return ts.isFunctionLike(node) && 'body' in node && node.body !== undefined;
 }
 
-/** null for a callback or another function that nothing names. */
+/** Returns null for an anonymous function, such as a callback. */
 function nameOf(node: Callable): string | null {
   if (ts.isConstructorDeclaration(node)) return 'constructor';
   const { parent } = node;

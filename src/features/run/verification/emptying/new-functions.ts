@@ -1,6 +1,7 @@
 /**
- * Empties the functions that a change adds: each one returns an empty value at once, and the code still compiles and loads. Throwing
- * instead would also fail a test that calls the function and asserts nothing.
+ * "Empties" the functions that a change adds, so that verification can see whether the tests notice. Each function returns an
+ * empty value immediately, and the code still compiles and loads. Throwing instead would also fail a test that calls the function
+ * but asserts nothing.
  */
 import type { Edit, SourceFunction } from './functions.ts';
 import { goFunctions } from './go.ts';
@@ -8,7 +9,7 @@ import { javaFunctions } from './java.ts';
 import { pythonFunctions } from './python.ts';
 import { rustFunctions } from './rust.ts';
 
-/** A version is '' where the file does not exist. */
+/** A version is '' if the file does not exist on that side. */
 export interface SourceChange {
   readonly path: string;
   readonly before: string;
@@ -18,9 +19,9 @@ export interface SourceChange {
 export interface Emptied {
   /** The names of all new functions. */
   readonly names: readonly string[];
-  /** The new text of each file in which something was emptied. */
+  /** The new text of each file in which a function was emptied. */
   readonly files: ReadonlyMap<string, string>;
-  /** True when no new function has an empty value to return, so that they panic. */
+  /** True if no new function has a known empty value to return, so they were made to panic instead. */
   readonly panics: boolean;
 }
 
@@ -64,7 +65,7 @@ async function readerOf(path: string): Promise<Reader | null> {
 const compact = (body: string): string => body.replaceAll(/\s+/g, ' ').trim();
 
 const ONLY_THROWS = /^(?:throw|raise|panic!?|todo!|unimplemented!|unreachable!)(?![\w$])/;
-/** Words that a constant consists of, besides strings and numbers. */
+/** Words that may appear in a constant expression, besides strings and numbers. */
 const CONSTANT_WORDS = new Set(
   `return pass true false null nil undefined True False None NaN NotImplemented new Ok Err Some String Vec vec from into to_string
   to_owned Default default Promise resolve reject Error errors New fmt Errorf List Map Set Optional of empty string int any`.split(
@@ -73,8 +74,8 @@ const CONSTANT_WORDS = new Set(
 );
 
 /**
- * True for a function that only throws, or returns a constant or a parameter. It is as empty as emptying would make it, and a test
- * that notices the difference shows nothing.
+ * Whether a function only throws, or returns a constant or a parameter. Such a function is effectively empty already, so a test
+ * that notices its emptying proves nothing.
  */
 function isTrivial({ body, parameters }: SourceFunction): boolean {
   const statements = body

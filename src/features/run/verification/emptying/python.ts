@@ -1,8 +1,11 @@
-/** The functions and methods of a Python file, found by their indentation. */
+/**
+ * Finds the functions and methods in a Python file by indentation, each with the edit that makes it return None immediately.
+ * Verification uses this to test whether a change's tests depend on its new functions.
+ */
 import { sourceViews } from '../../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction } from './functions.ts';
 
-/** Without these, objects and modules break before a test has looked at a result. */
+/** These are never emptied, because objects and modules would break before a test could check any result. */
 const LIFECYCLE = /^__(?:init|new|post_init|init_subclass|class_getitem|set_name|getattr|getattribute|setattr)__$/;
 const HEADER = /^(?:(?:async\s+)?def|(class))\s+([\p{L}\p{N}_]+)/u;
 
@@ -12,7 +15,7 @@ interface Statement {
   readonly indent: string;
 }
 
-/** A function inside another one is part of its body, and is not listed. */
+/** Nested functions count as part of the enclosing body and are not listed. */
 export function pythonFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'python');
   const statements = statementsOf(code);
@@ -47,7 +50,10 @@ export function pythonFunctions(source: string): SourceFunction[] {
   return found.map((each) => (calledOnLoad.has(each.name) ? { ...each, edits: [] } : each));
 }
 
-/** Logical lines. Docstrings are blank in `code`, so a return that is put before the first statement leaves doctests in place. */
+/**
+ * Splits the code into logical lines. Docstrings are blanked out in `code`, so a return inserted before the first statement
+ * leaves doctests in place.
+ */
 function statementsOf(code: string): Statement[] {
   const statements: Statement[] = [];
   const begin = /^([ \t]*)\S/gm;
@@ -56,14 +62,14 @@ function statementsOf(code: string): Statement[] {
     let end = start;
     for (; end < code.length && (code[end] !== '\n' || /\\\r?$/.test(code.slice(end - 2, end))); end += 1)
       if ('([{'.includes(code[end]!)) end = Math.max(end, closingBracket(code, end));
-    // The prefix of a docstring, such as `r`, is all that is left of it.
+    // Skip a line with only a string prefix such as `r`, which is what remains of a blanked docstring.
     if (!/^[rRuU]\s*$/.test(code.slice(start, end))) statements.push({ start, end, indent: match[1]! });
     begin.lastIndex = end;
   }
   return statements;
 }
 
-/** The position after the colon that ends a `def`. */
+/** Returns the position after the colon that ends a `def` header. */
 function headerEnd(line: string): number {
   for (let at = 0; at < line.length; at += 1) {
     if (line[at] === ':') return at + 1;

@@ -1,4 +1,7 @@
-/** The functions and methods of a Rust file, without its tests. */
+/**
+ * Finds the non-test functions and methods in a Rust file, each with the edit that makes it return a default value, or panic,
+ * immediately. Verification uses this to test whether a change's tests depend on its new functions.
+ */
 import { withoutLiterals, withRustTests } from '../../core/screening/rust-tests.ts';
 import { sourceViews } from '../../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction, splitTypes } from './functions.ts';
@@ -6,7 +9,7 @@ import { closingBracket, insertion, type SourceFunction, splitTypes } from './fu
 const HAS_DEFAULT =
   /^(?:[iu](?:8|16|32|64|128|size)|f32|f64|bool|char|&(?:'\w+ )?(?:str|\[[^;]*\])|(?:\w+::)*(?:String|PathBuf|Duration|(?:Option|Vec|VecDeque|HashMap|HashSet|BTreeMap|BTreeSet)<.*>|Cow<.*\bstr>))$/;
 
-/** A function inside another one is part of its body, and is not listed. */
+/** Nested functions count as part of the enclosing body and are not listed. */
 export function rustFunctions(source: string): SourceFunction[] {
   const code = withoutLiterals(source);
   const { text } = sourceViews(source, 'c');
@@ -32,7 +35,7 @@ export function rustFunctions(source: string): SourceFunction[] {
       key: `${match.index < owner.end ? owner.name : ''}.${name}`,
       body: text.slice(open + 1, close),
       parameters,
-      // The compiler itself calls a `const fn`.
+      // Leave a `const fn` unchanged, because the compiler may evaluate it.
       edits:
         isConst === undefined ? [insertion(open + 1, ` if true { ${value === null ? 'panic!()' : `return ${value}`}; }`)] : [],
       panics: value === null,
@@ -41,7 +44,7 @@ export function rustFunctions(source: string): SourceFunction[] {
   return found;
 }
 
-/** null for a declaration without a body. */
+/** Returns null for a declaration without a body. */
 function signatureAt(code: string, from: number): { open: number; parameters: string; returns: string } | null {
   let angles = 0;
   let parameters: { start: number; end: number } | null = null;
@@ -66,7 +69,7 @@ function signatureAt(code: string, from: number): { open: number; parameters: st
   return null;
 }
 
-/** An expression of this type; null when none is known. */
+/** Returns an expression for an empty value of this type, or null if none is known. */
 function emptyValue(type: string): string | null {
   if (type === '') return '';
   const result = /^(?:\w+::)*Result(?:<(.*)>)?$/.exec(type);

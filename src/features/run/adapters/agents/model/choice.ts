@@ -68,7 +68,7 @@ const SDK = { name: 'ai', major: 7 } as const;
 const STEPS = 60; // published agents finish well-specified tasks on one or two files within 40 responses
 const TOKENS = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
-// The map is at most as large as one tool result.
+// By default the repository map is no larger than one tool result.
 const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */

@@ -6,7 +6,7 @@ import { compileGlob } from '../../../../../core/structures/glob.ts';
 import { bytesAt, parentOf, parseObject, type Table, table, textAt } from './files.ts';
 import type { Installing } from './request.ts';
 
-/** A package, or a workspace of packages, that is installed by one command. */
+/** A package, or a workspace of packages, that one command installs. */
 export interface NodeProject {
   readonly root: string;
   /** Directories of its packages, the root first. */
