@@ -1,8 +1,8 @@
 /**
  * Runs git in a fixed, isolated environment, and locates the parts of a repository. By default nothing that a user or an agent
  * has configured takes effect: hooks, fsmonitor, global filters, signing, prompts, network access, automatic gc and replacement
- * objects are all disabled. Callers that write pass `DURABLE`, which flushes before git returns, so that a ref never survives a
- * power failure without its objects.
+ * objects are all disabled. Writes that must survive a power failure use the `DURABLE` settings, so that a ref is never stored
+ * without its objects.
  */
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { randomUUID } from 'node:crypto';
