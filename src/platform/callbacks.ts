@@ -1,7 +1,10 @@
 /** Calls a user's callback so that its failure cannot end the process or interrupt the host. */
 import { messageOf } from '../core/kernel/index.ts';
 
-/** What `callback` throws, or its promise rejects with, becomes a process warning. A repeat of the last error is not reported again. */
+/**
+ * Wraps `callback` so that an exception or a rejection becomes a process warning. A repeat of the last error is not reported
+ * again.
+ */
 export function guarded<A extends readonly unknown[]>(
   name: string,
   callback: ((...args: A) => unknown) | undefined,

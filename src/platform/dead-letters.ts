@@ -1,8 +1,9 @@
 /**
- * The dead letters of a host as a person holds them: read from its store, live or not; handed in again or dropped by the host when
- * it is live: every open host listens on a socket whose name follows from its store. While nobody holds the store a drop is written
- * to it, and a retry is noted: the host hands it in when it opens.
- * Nothing here delivers anything.
+ * Lists, retries and drops the dead letters of a host: the messages that it could not process.
+ *
+ * The list is read from the host's store, whether or not the host is running. A retry or a drop goes to a running host over its
+ * command socket. If the host is stopped, a drop is written directly to the store, and a retry is marked there so that the host
+ * redelivers the message when it next opens. This module never delivers a message itself.
  */
 import * as host from '../core/contracts/host.ts';
 import { canonicalJson } from '../core/kernel/index.ts';
@@ -14,7 +15,7 @@ import type { OpenHost } from './host-handle.ts';
 import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
-/** Throws `StoreError` when the store cannot be read. */
+/** Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable or encrypted. */
 export function deadLettersOf(store: string): readonly host.DeadLetter[] {
   const letters = readStore(store, [[host.HOST_ROOM, host.DEAD_TABLE]]).records;
   if (letters.some(({ value }) => isSealed(value)))
@@ -22,7 +23,7 @@ export function deadLettersOf(store: string): readonly host.DeadLetter[] {
   return letters.map(({ value }) => JSON.parse(value) as host.DeadLetter).toSorted((a, b) => a.at - b.at);
 }
 
-/** Does for an open host what `settleLetter` asks, in this process or another. */
+/** The host's side of `settleLetter`: a handler for its command socket that passes the retry or drop to the host. */
 export function letterCommands(say: OpenHost['say']): HostCommands {
   return {
     'dead-letter': async ({ action, key, person, from }) => {
@@ -36,7 +37,10 @@ export function letterCommands(say: OpenHost['say']): HostCommands {
   };
 }
 
-/** The ledger names `person`, if there is one. `from`: as in `RestartDead`. */
+/**
+ * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from` names the step from which a
+ * retried handler runs again (see `RestartDead`).
+ */
 export async function settleLetter(
   at: { readonly run: string; readonly store: string },
   key: string,
@@ -51,7 +55,8 @@ export async function settleLetter(
     return refuse('refused', answer.detail, [], next);
   }
   const done: DeadLetterDone = action === 'drop' ? 'dropped' : 'noted';
-  // Nobody holds the store, or who does hangs: then it says by whom it is held.
+  // The host did not answer, so change its store directly. If the host hangs and still locks the store, the error names its
+  // process.
   try {
     const isDone = await changeStored(at.store, (records) => {
       const record = records.find((one) => one.room === host.HOST_ROOM && one.table === host.DEAD_TABLE && one.key === key);

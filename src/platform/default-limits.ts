@@ -1,19 +1,22 @@
-/** Limits that hold where nobody said any: what a run, and each attempt in it, may use on this machine. */
+/**
+ * The default resource limits of a run, and helpers that merge and compare limits. `all` limits the run as a whole, `each` limits
+ * every attempt of an agent, and `agents` holds limits for agents by name.
+ */
 import { totalmem } from 'node:os';
 import type { work } from '../core/contracts/index.ts';
 import type { Allowances, RaisedLimit } from './types.ts';
 
-const COST = 20_000_000; // 20 USD of known cost: an evening's mistake, not a month's
-const TOKENS = 100_000_000; // with what is read again from caches, some ten long sessions
+const COST = 20_000_000; // 20 USD of reported cost, in millionths: caps what a mistake can cost
+const TOKENS = 100_000_000; // includes cache reads; enough for about ten long agent sessions
 const TOKENS_EACH = 30_000_000;
-const PROCESSES = 2_048; // a test runner with its workers starts some hundred
+const PROCESSES = 2_048; // a test runner with its workers starts a few hundred
 const FILES = 65_536;
 
 export const NOTHING_SAID: Allowances = { all: {}, each: {}, agents: [] };
 
-/** `costMax`: a cap that was asked for takes the place of the usual one. */
+/** The default limits for this machine. If the user set a cost limit (`costMax`), the default cost limit is left out. */
 export function usualAllowances(costMax: number | null): Required<Pick<work.Limits, 'all' | 'each'>> {
-  // What a container has, where it has less than the machine.
+  // In a container, use its memory limit if that is below the machine's memory.
   const constrained = process.constrainedMemory();
   const memory = Math.floor(0.8 * Math.min(totalmem(), constrained > 0 ? constrained : Infinity));
   return {
@@ -22,12 +25,12 @@ export function usualAllowances(costMax: number | null): Required<Pick<work.Limi
   };
 }
 
-/** The limits that are higher than before, or gone. */
+/** Returns the limits that `after` raises or removes, compared with `before`. */
 export function raisedLimits(before: work.Limits, after: work.Limits): readonly RaisedLimit[] {
   const amounts = ({ each, all, agents = [], ...plain }: work.Limits): [string, number | null][] => [
     ...Object.entries(plain).flatMap(([what, max]): [string, number | null][] => (typeof max === 'boolean' ? [] : [[what, max]])),
     ...Object.entries(each ?? {}).map(([what, max]): [string, number] => [`each.${what}`, max]),
-    // The usual cap on money gives way to one that was asked for.
+    // `costMax` replaces the default `all.cost`, so both are compared under one name.
     ...Object.entries(all ?? {}).map(([what, max]): [string, number] => [what === 'cost' ? 'costMax' : `all.${what}`, max]),
     ...agents.flatMap(({ name, ...own }) => Object.entries(own).map(([what, max]): [string, number] => [`${name}.${what}`, max])),
   ];
@@ -38,7 +41,7 @@ export function raisedLimits(before: work.Limits, after: work.Limits): readonly 
   });
 }
 
-/** What was said now, over what held before. */
+/** Applies newly requested limits on top of the previous ones. An explicit `costMax` removes `all.cost`. */
 export function changedAllowances(
   before: Pick<work.Limits, 'all' | 'each' | 'agents'>,
   said: Allowances,

@@ -97,7 +97,7 @@ export interface GatherResult<R = unknown> {
 /** A running gather. Await it for the result, or iterate over it for each outcome as it arrives. Leaving the loop stops it. */
 export interface Gather<R = unknown> extends Promise<GatherResult<R>>, AsyncIterable<GatherOutcome<R>> {}
 
-/** What is asked. The same object is used for all calls of one gather. */
+/** The request that the members receive. The same object is used for all calls of one gather. */
 export interface GatherRequest {
   /** Unique for each gather. */
   readonly id: string;

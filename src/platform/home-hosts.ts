@@ -1,4 +1,7 @@
-/** The hosts of a state directory, running or stopped, under the names that `skein verify` gives them. Runs are not among them. */
+/**
+ * Lists the hosts of a state directory, running or stopped, under the names that `skein verify` gives them. Runs are not
+ * included.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Alert } from '../core/governance/index.ts';
@@ -18,15 +21,15 @@ export interface StoredHost {
   readonly id: string;
   /** The path of its store. */
   readonly store: string;
-  /** The process that has it open, or null. */
+  /** The process that has the store open, or null. */
   readonly pid: number | null;
-  /** Its process ended without closing it. */
+  /** Whether the host's process exited without closing the store. */
   readonly wasKilled: boolean;
   /** The time of its last commit. */
   readonly asOf: number;
 }
 
-/** Sorted by label. `unreadable` has one message for each store that cannot be read. */
+/** Returns the hosts sorted by label. `unreadable` has one message for each store that cannot be read. */
 export function listHosts(home: string): { readonly hosts: readonly StoredHost[]; readonly unreadable: readonly string[] } {
   const unreadable: string[] = [];
   const attempt = <T>(read: () => T): T | null => {
@@ -61,7 +64,10 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
   }
 }
 
-/** By host id. The witness learns a name with the first checkpoint; until then it is only in the halt record. */
+/**
+ * Pairs of host id and label from the halt record. The ledger's witness, the usual source of labels, only learns a host's name
+ * with its first checkpoint.
+ */
 function enteredNames(home: string): readonly (readonly [string, string])[] {
   let register: HaltRegister | null = null;
   try {
@@ -72,7 +78,7 @@ function enteredNames(home: string): readonly (readonly [string, string])[] {
     });
   } catch (error) {
     if (!(error instanceof HaltRecordError)) throw error;
-    return []; // the ids will do, and whoever reads the halts reports the cause
+    return []; // fall back to ids; the commands that read halts report this error
   } finally {
     register?.close();
   }
@@ -81,11 +87,11 @@ function enteredNames(home: string): readonly (readonly [string, string])[] {
 export interface HostHealth {
   readonly measured: readonly Measured[];
   readonly alerts: readonly Alert[];
-  /** Why it has stopped permanently although its process lives, or null. */
+  /** Why the host has stopped permanently although its process is alive, or null. */
   readonly failure: string | null;
 }
 
-/** Null if the host is not running or does not answer. */
+/** Asks a host for its metrics and alerts. Returns null if it is not running or does not answer. */
 export async function healthOf({ pid, store }: StoredHost): Promise<HostHealth | null> {
   const answer = pid === null ? null : await askHost(store, { verb: 'metrics' });
   return answer === null || typeof answer === 'string' || !Array.isArray((answer as Partial<HostHealth>).measured)

@@ -53,7 +53,9 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
   return refuse('missing', `${path} (from ${source}) is not a state directory: Skein has stored nothing in it`, [], hint);
 }
 
-/** Where what is no run keeps its things, a mesh or a flow: beside the repository or the `.skein` around it, else here. */
+/**
+ * The directory in which a mesh or a flow keeps its `.skein`: the nearest one upwards that has a `.skein` or `.git`, else `cwd`.
+ */
 export function meshPlace(cwd: string): string {
   for (let at = cwd; ; at = dirname(at)) {
     if (existsSync(join(at, '.skein')) || existsSync(join(at, '.git'))) return at;

@@ -1,4 +1,4 @@
-/** What a host is called, wherever somebody works it out. */
+/** Derives the id, the address and the display name of a host from its realm and name. */
 import { createHash } from 'node:crypto';
 import { checkArgument, is } from '../core/kernel/options.ts';
 
@@ -9,7 +9,7 @@ export function hostAddress(realm: string, name: string): string {
   return `host:${realm}/${hostId(realm, name)}`;
 }
 
-/** The part after the realm. */
+/** The host's id: 12 hex digits hashed from the realm and the name. A name that already has this form is used as it is. */
 export function hostId(realm: string, name: string): string {
   return /^[0-9a-f]{12}$/.test(name) ? name : createHash('sha256').update(`${realm}\n${name}`).digest('hex').slice(0, 12);
 }

@@ -1,30 +1,30 @@
 /**
- * Looks after a live host: what it measures, when somebody has to be told, and for a run whether it takes work. Reads committed
- * state and telemetry, says alerts to the host, which keeps them. Decides nothing about the work.
+ * Evaluates the alert rules against the metrics of a live host, and reports each alert that fires or resolves. Alerts only
+ * inform; they do not affect the host's work.
  */
 import type { Contract } from '../core/protocol/index.ts';
 import { type Alert, ALERT_INTERVAL, ALERT_RULES, AlertWatch, RUNBOOK, STORE_FAILING } from '../core/governance/index.ts';
 import type { Metrics } from '../runtime/embedded/index.ts';
 
-const RECOVERED_MS = 6000; // without a failure; longer than a host waits between two attempts
+const RECOVERED_MS = 6000; // time without a failure that resolves the store alert; exceeds the host's retry interval
 
 export interface HostMeasured {
   readonly metrics: Metrics;
-  /** What its rooms take: each promises a time. */
+  /** The contracts that the host's actors accept. Each has a p95 latency target. */
   readonly contracts: readonly Contract[];
-  /** No commit latency target is below this. */
+  /** A lower bound for the commit latency targets, in milliseconds. */
   readonly targetMsMin?: number;
-  /** Live hosts and wardens that owe an answer to a halt. */
+  /** The number of live hosts and process supervisors that have not acknowledged a halt in time. */
   readonly silent: () => number;
-  /** Nobody else can be reached. */
+  /** Whether the host is disconnected from the message bus. */
   readonly isAway: () => boolean;
   /** How far host time is ahead of the wall clock. */
   readonly clockAheadMs?: () => number;
-  /** Began or ended to hold. */
+  /** Called when an alert fires or resolves. */
   readonly say: (alert: Alert) => void;
 }
 
-/** The alert rules over one host, every 10 s while it is open: whoever has rooms has this. */
+/** Evaluates the alert rules for one host every 10 s until it is closed. */
 export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
@@ -39,7 +39,7 @@ export class HostAlerts {
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
       yield ['skein_halt_silent_hosts', silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
-      // A flow's own commands mean nothing to its user, who sets targets for its agents.
+      // Skip a flow's internal commands: its user sets latency targets for agents instead.
       for (const { type, p95 } of contracts)
         if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
     });
@@ -60,7 +60,7 @@ export class HostAlerts {
     return [...this.#firing.values()];
   }
 
-  /** Fires until the store has not failed for a while. */
+  /** Fires the store alert, which resolves after `RECOVERED_MS` without another failure. */
   storeFailed({ message }: Error): void {
     const about = { rule: STORE_FAILING, severity: 'page', labels: '', runbook: `${RUNBOOK}#${STORE_FAILING}` } as const;
     const alert: Alert = { ...about, state: 'firing', detail: message.slice(0, 1000) };

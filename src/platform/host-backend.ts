@@ -1,4 +1,4 @@
-/** Where a host keeps its data if not in its own directory. */
+/** The storage interface for a host that keeps its data outside its own directory, for example in PostgreSQL. */
 import type { Journal, Ledger, Store } from '../core/ports/index.ts';
 import type { Blobs } from '../runtime/embedded/index.ts';
 import type { ErasableStore } from '../runtime/embedded/store/erasable.ts';
@@ -6,7 +6,7 @@ import type { HostCommands } from './host-commands.ts';
 
 export interface HostBackend {
   readonly blobs: Blobs;
-  /** Its payloads must not be written to the state directory in plain text. */
+  /** Whether the backend encrypts its data. If so, payloads must not be written to the state directory in plain text. */
   readonly isEncrypted: boolean;
   erasable(realm: string, host: string): Promise<ErasableStore>;
   store(host: {
@@ -15,8 +15,8 @@ export interface HostBackend {
     readonly name: string;
     readonly journal?: 'contracts' | 'full';
   }): Store & Ledger & Journal;
-  /** The time of the host's last commit, below which its clock does not start. */
+  /** The time of the host's last commit. The host's clock never starts earlier than this. */
   committedAt(realm: string, host: string): Promise<number>;
-  /** Takes the place of the host's command socket. Returns the function that stops serving. */
+  /** Serves operator commands in place of the host's command socket. Returns a function that stops serving. */
   serve?(commands: HostCommands): () => void;
 }

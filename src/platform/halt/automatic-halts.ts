@@ -1,19 +1,20 @@
 /**
- * Halts by rule: what a host saw and what the halt record shows goes to the rules of governance; what they call for becomes an
- * order like any other, signed by the key of this repository, and is enforced like any other. Decides nothing itself.
+ * Halts that a rule triggers without an operator. This module passes the host's observations and the operators' orders to
+ * `HaltWatchdog`, which makes the decision. A resulting halt is signed with the state directory's key and appended to the halt
+ * record (the log of signed halt orders), where it is enforced like a manual one.
  */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
 import type { Observed } from '../../core/ports/index.ts';
 import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime/embedded/index.ts';
 
-/** The author of the orders with which a node keeps its state directory in step with its cluster. */
+/** The author name on the orders by which a cluster node copies the cluster's halts into its state directory. */
 export const CLUSTER_NODE = 'the cluster node';
 
 export interface AutomaticHaltsOptions {
   readonly register: HaltRegister;
   readonly operator: () => Operator;
-  /** What is halted when a breach names nothing: `run/12`. */
+  /** The scope to halt if the violated rule names none, such as `run/12`. */
   readonly scope: string;
   readonly now?: () => number;
 }
@@ -21,7 +22,9 @@ export interface AutomaticHaltsOptions {
 export class AutomaticHalts {
   readonly #options: AutomaticHaltsOptions;
   readonly #watchdog = new HaltWatchdog();
-  /** Orders up to this one were looked at, by whoever ran here before; what was written while nobody ran was not. */
+  /**
+   * The epoch (sequence number) of the last order checked. It is stored, so orders written while no host ran are checked later.
+   */
   #seen: number;
 
   constructor(options: AutomaticHaltsOptions) {
@@ -29,7 +32,7 @@ export class AutomaticHalts {
     this.#seen = options.register.judged;
   }
 
-  /** For `HostOptions.observe`. Answers the id of the halt that it led to, if any. Never throws: what cannot be written halts by itself. */
+  /** The callback for `HostOptions.observe`. Errors of the halt record are not thrown, because they stop the host anyway. */
   readonly observe = (seen: Observed): void => this.#judge(seen, this.#now());
 
   #now(): number {
@@ -41,7 +44,8 @@ export class AutomaticHalts {
     const halt = this.#watchdog.see(seen, at);
     if (halt === null) return;
     const { level, rule, reason } = halt;
-    const scope = halt.scope ?? (seen.kind === 'command' ? 'global' : own); // a stolen credential is everybody's matter
+    // A suspicious command may mean a stolen key, which affects everything.
+    const scope = halt.scope ?? (seen.kind === 'command' ? 'global' : own);
     try {
       const log = register.read();
       if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
@@ -58,14 +62,15 @@ export class AutomaticHalts {
         at: this.#now(),
       } as const;
       const sign = operator().sign;
-      // A scope that nobody can name must not keep a halt from being written: then everything here stops.
+      // If the record rejects the scope, halt this host's own scope so that the halt is not lost.
       if (!register.append(draft, sign).ok && scope !== own) register.append({ ...draft, scope: own }, sign);
     } catch (error) {
-      if (!(error instanceof HaltRecordError)) throw error; // the lease runs out, and everything stops
+      // An unusable record lets the permission lease expire, which stops all work.
+      if (!(error instanceof HaltRecordError)) throw error;
     }
   }
 
-  /** Looks at the orders that people wrote since the last time: their keys, where from, how many. */
+  /** Checks the orders that operators have written since the last call for a suspicious key, origin or rate. */
   look(): void {
     try {
       const log = this.#options.register.read();

@@ -1,6 +1,7 @@
 /**
- * A rehearsed halt in a run of its own: real programs under a warden of their own, with a halt record of their own that the
- * operator's key signs, so that nothing of anybody's work is touched. Every step has its time; record and times stay as evidence.
+ * `skein drill`: a rehearsal that shows whether halting works on this machine. It starts real processes under a separate process
+ * supervisor and a separate halt record, signed with the operator's key, so real work is not affected. Each step is timed, and
+ * the record and the timings are kept as evidence.
  */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,13 +15,14 @@ import type { DrillReport } from './types.ts';
 import type { Outcome } from '../types.ts';
 
 const AGENTS = 3;
-const STOPPED_MS_MAX = 1000; // also with a host that hangs
+const STOPPED_MS_MAX = 1000; // the deadline for stopping, even if the host hangs
 const DURABLE_MS_MAX = 250;
 const START_MS_MAX = 15_000;
 const LOOK_MS = 5;
 
 type Step = DrillReport['steps'][number];
 
+/** Halts and resumes three dummy agents, and reports whether each step succeeded within its deadline. */
 export async function drill(places: Places): Promise<Outcome<DrillReport>> {
   const closing: (() => unknown)[] = [];
   try {
@@ -119,7 +121,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
   }
 }
 
-/** `1`, `2`, ... under this one. */
+/** Creates and returns the next numbered subdirectory of `parent`: `1`, `2`, and so on. */
 function freshDirectory(parent: string): string {
   mkdirSync(parent, { recursive: true });
   const taken = readdirSync(parent).map(Number).filter(Number.isSafeInteger);

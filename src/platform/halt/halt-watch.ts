@@ -1,7 +1,11 @@
 /**
- * A live run under the halt record: drains when it is frozen or reduced, stops when it is halted, holds the agents that a halt of
- * a part covers, and after a resume lets agents go in stages, 10, 50 and 100 of a hundred, halting again by itself when one fails
- * or they have become slow. The warden does the killing; this tells the room, so that what was cut off can go on.
+ * Applies halts to a live run, and resumes its agents in stages.
+ *
+ * `watchRun` drains the run when it is `FROZEN` or `REDUCING`, stops it when it is halted, and suspends the agents that a
+ * narrower halt covers. The process supervisor kills the processes; this module informs the run's actor so that interrupted work
+ * can continue later.
+ *
+ * After a resume, `StagedAgents` admits 10 %, then 50 %, then 100 % of the agents. It halts again if one fails or they are slow.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
@@ -9,25 +13,28 @@ import { placesAt, ResumeStage } from '../../core/host/index.ts';
 import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';
 
-const PLACE_MS = 50; // how soon an agent that waits for its stage sees that there is a place
-const SLOWER = 2; // than before the halt, at the 95th percentile, is too slow to go on
-const KNOWN_MIN = 5; // ends that say how fast agents were
+const PLACE_MS = 50; // how often a waiting agent checks for a free slot
+const SLOWER = 2; // a stage is too slow above this multiple of the earlier p95 duration
+const KNOWN_MIN = 5; // the number of durations needed to compute that p95
 
 export interface RunUnderHalts {
   drain(why: string): Promise<void>;
   kill(why: string): Promise<void>;
-  /** Scopes of all halts that hold a part of the run now. */
+  /** Suspends the agents in `scopes`: the scopes of all active halts that cover only a part of the run. */
   hold(scopes: readonly string[]): Promise<void>;
 }
 
-/** Has looked once when it returns. A halt counts as heard when the room has the intent durably. */
+/**
+ * Watches the halt record at `path` and applies its halts to a run. Active halts have been read when this returns. A halt is
+ * acknowledged once the run's actor has durably recorded it.
+ */
 export function watchRun(path: string, run: string, scopes: readonly string[], acts: RunUnderHalts): HaltWatch {
   const parts = new Map<string, string>();
   const unheard = new Set<string>();
   const say = (id: string, saying: Promise<void>): readonly string[] => {
     const name = `new work (${id})`;
     unheard.add(name);
-    // When the run ended before it could hear it, nothing of it is left either.
+    // A rejection means that the run has already ended, so nothing is left to stop in that case either.
     const heard = (): void => void unheard.delete(name);
     saying.then(heard, heard);
     return [name];
@@ -44,9 +51,9 @@ export function watchRun(path: string, run: string, scopes: readonly string[], a
       },
       left: (names) => names.filter((name) => unheard.has(name)),
       over({ id }) {
-        if (parts.delete(id)) hold().catch(() => {}); // it ended: its next sitting hears what is in force then
+        if (parts.delete(id)) hold().catch(() => {}); // the run has ended; its next session reads the active halts itself
       },
-      blind() {}, // its lease runs out, and the warden halts
+      blind() {}, // the record is unreadable: the lease expires, and the supervisor stops the agents
     },
   );
 }
@@ -54,43 +61,48 @@ export function watchRun(path: string, run: string, scopes: readonly string[], a
 interface Stage {
   readonly share: number;
   readonly gate: ResumeStage;
-  /** Of this stage and of those before it. */
+  /** The number of running agents that started in this stage or an earlier one. */
   readonly running: { count: number };
 }
 
 export interface StagedOptions {
-  /** True when the caller aborts every waiting agent that a halt covers. */
+  /** True if the caller aborts every waiting agent that a halt covers. */
   readonly cancelsOnHalt?: boolean;
   readonly register: HaltRegister;
-  /** `run/12`, `mesh`: what halts by itself when a resume of everything goes wrong here. */
+  /** The scope to halt again if the resume of a global halt fails here, such as `run/12` or `mesh`. */
   readonly scope: string;
-  /** Of everything in it, `global` with them. */
+  /** The scopes that cover all of these agents, including `global`. */
   readonly scopes: readonly string[];
-  /** Agents at once without a stage. */
+  /** The number of agents that run concurrently when no staged resume is in progress. */
   readonly full: number;
-  /** For how many of them there is room now, where others share the machine. */
+  /** How many agents the machine can run at the moment, given the other runs on it. Default: unlimited. */
   readonly places?: () => number;
   readonly operator: () => Operator;
-  /** How long agents took that ended well, ms. */
+  /** The durations of the agents that succeeded, in milliseconds. */
   readonly durations: () => readonly number[];
-  /** Real time unless told. */
+  /** Waits between checks for a slot. Default: a real timer. */
   readonly pause?: (ms: number, signal: AbortSignal) => Promise<unknown>;
 }
 
-/** Lets agents go as the machine and their stage have places, and takes how they end as evidence for the next one. */
+/** Starts agents when both the machine and the current resume stage have a free slot. Their outcomes decide the next stage. */
 export class StagedAgents {
   readonly #options: StagedOptions;
-  /** By the epoch of the halt whose resume is not through. */
+  /** The current stage of each unfinished resume, by the epoch (sequence number) of its halt. */
   readonly #stages = new Map<number, Stage>();
   readonly #running = { count: 0 };
-  /** One failure halts; the others that end because of it say nothing new. */
+  /** The epochs of the halts whose resume has failed. Only the first failure writes a new halt. */
   readonly #halted = new Set<number>();
 
   constructor(options: StagedOptions) {
     this.#options = options;
   }
 
-  /** `scopes`: the agent's own. `well`: null shows nothing. `says`: why it waits, and '' before it begins after that. Rejects when `signal` ends the waiting. */
+  /**
+   * Waits for a slot, runs `agent`, and counts its outcome towards the current stage. Rejects if `signal` aborts the wait.
+   *
+   * `scopes` are the agent's own scopes. `well` returns whether a result is a success, or null to ignore it. `says` receives the
+   * reason for waiting, and then '' just before an agent that has waited starts.
+   */
   async turn<T>(
     scopes: readonly string[],
     signal: AbortSignal,
@@ -101,7 +113,8 @@ export class StagedAgents {
     const { pause = realPause } = this.#options;
     const asked = [...this.#options.scopes, ...scopes];
     let said = '';
-    // A halt frees the places of those that it ends. One that waits must not take such a place: it would be charged for nothing.
+    // A halt frees the slots of the agents that it kills. A waiting agent that the same halt will cancel must not take one, or it
+    // would be charged for nothing.
     const waitsFor = (): string => (said !== '' && this.#willBeCancelled(asked) ? said : this.#waitsFor(asked));
     for (let why = waitsFor(); why !== ''; why = waitsFor()) {
       // oxlint-disable-next-line no-await-in-loop -- what it waits for may change
@@ -113,7 +126,7 @@ export class StagedAgents {
     const began = performance.now();
     const ended = (isWell: boolean): void => {
       if (found === null) return;
-      // The warden may have ended it for a halt that this process has not seen yet: who was stopped by a person is no failure.
+      // The supervisor may have killed the agent for a halt that this process has not seen yet. That does not count as a failure.
       const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...asked]).length > 0;
       if (isWell || !isStopped) this.#ended(found.names, found.stage, isWell, performance.now() - began);
     };
@@ -143,7 +156,7 @@ export class StagedAgents {
     return cancelsOnHalt && register.read().inForce(scopes).some(abortsWork);
   }
 
-  /** '' = nothing. */
+  /** Returns why an agent with these scopes has to wait, or '' if it can start. */
   #waitsFor(scopes: readonly string[]): string {
     const { full, places = () => Infinity } = this.#options;
     const found = this.#stageOf(scopes);
@@ -152,6 +165,7 @@ export class StagedAgents {
     return this.#running.count >= places() ? `this machine has capacity for ${places()} at a time` : '';
   }
 
+  /** Records an agent's outcome, and writes the order for the next stage or a new halt if one is due. */
   #ended(names: number, { share, gate }: Stage, well: boolean, durationMs: number): void {
     if (this.#halted.has(names)) return;
     const answer = gate.ended(well, durationMs);
@@ -168,13 +182,14 @@ export class StagedAgents {
     } else {
       this.#halted.add(names);
       const what = well ? 'agents became slow' : 'an agent failed';
-      // Of all only this: that others go on well is known, and a global halt stays a person's decision.
+      // After a global halt, halt only this scope: others may be healthy, and a global halt is an operator's decision.
       const narrow = scope === 'global' ? whole : scope;
       const reason = `${what} at ${share} % of the resume of ${id}`;
       register.append({ ...common, scope: narrow, kind: 'halt', level: 'HALTED', names: null, share: 0, reason }, operator.sign);
     }
   }
 
+  /** The resume stage that applies to these scopes, or null. `names` is the epoch of the halt that is being resumed. */
   #stageOf(scopes: readonly string[]): { readonly names: number; readonly stage: Stage } | null {
     const { share, names } = this.#options.register.read().stage(scopes);
     if (names === null) return null;

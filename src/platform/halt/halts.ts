@@ -1,7 +1,9 @@
 /**
- * Halts of one repository, for a surface: written as signed orders, then followed until everybody with programs has acknowledged
- * or is listed by name; their ends, confirmed by one person after another; who may do so; and the question whether a run may
- * start. Writes orders and reads answers; those who have programs act.
+ * The operations behind `skein halt`, `resume`, `thaw` and `operators` for one state directory.
+ *
+ * A halt is a signed order in the halt record (`HaltRegister`), identified by its epoch (sequence number). Live hosts and process
+ * supervisors register in the record, stop their own work and write acknowledgements. This module writes the orders, collects the
+ * acknowledgements, and answers whether work may start.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -25,7 +27,7 @@ import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
 
-const ACKNOWLEDGED_MS_MAX = 5000; // G8: who has not answered by then is listed and fenced
+const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
 const LOOK_MS = 10;
 const LIST = 'skein halt --list';
 
@@ -33,13 +35,13 @@ export class Halts {
   readonly #places: Places;
   readonly #person: string | undefined;
 
-  /** Orders name `person` beside the key. The HTTP API passes it to a command in the environment. */
+  /** Orders record `person` beside the signing key. The HTTP API passes it to the CLI in `SKEIN_ON_BEHALF_OF`. */
   constructor(places: Places, person: string | undefined = process.env['SKEIN_ON_BEHALF_OF']) {
     this.#places = places;
     this.#person = person;
   }
 
-  /** Writes a halt and waits until everybody whom it concerns has answered, 5 s at most. A key that does not open stops no halt. */
+  /** Writes a halt and waits at most 5 s for the acknowledgements. If the given key fails, the directory's own key is used. */
   async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
     const first = await this.#order(request);
     const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
@@ -59,13 +61,13 @@ export class Halts {
       const began = performance.now();
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
-      // The key that this record was made with is gone: then whoever asks for a stop stops everything.
+      // The key that created this record is lost. A stop must still work, so write an alarm, which halts everything.
       const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
       if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST);
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
       const level = appended.ok ? asked.level : 'HALTED';
       const durableMs = performance.now() - began;
-      // Who came after the order was durable has read it before anything started there.
+      // A process that registers later reads the order before it starts any work, so it need not acknowledge.
       const present = register.present();
       const account = (): HaltAccount => accountFor(present, { level, scope }, register.acknowledged(epoch), isAlive);
       let { gone, silent, answers } = account();
@@ -81,7 +83,7 @@ export class Halts {
       );
       let fenced = 0;
       for (const { record } of abortsWork({ level }) ? [...gone, ...silent, ...unfinished] : []) {
-        // Nobody is there who could end them: by their record, from here.
+        // No responsive supervisor can kill these programs, so kill them from here, using its process record.
         // oxlint-disable-next-line no-await-in-loop -- one after another
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
@@ -89,7 +91,7 @@ export class Halts {
       try {
         for (const { who, process } of gone) register.leave(who, process);
       } catch {
-        // The order is durable; tidying up needs room on the disk and can wait.
+        // The order is already durable. Removing dead entries needs disk space and can wait.
       }
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
@@ -101,7 +103,7 @@ export class Halts {
     });
   }
 
-  /** Whether anybody lives here whom a halt would stop, as far as a record tells. */
+  /** Whether the record lists a live process that a halt would stop. */
   isBusy(): boolean {
     return this.running().length > 0;
   }
@@ -123,18 +125,18 @@ export class Halts {
       register = new HaltRegister({ path: this.#places.haltRecord });
       return read(register);
     } catch {
-      return []; // a record that cannot be used stops whoever is there
+      return []; // an unusable record stops every process by itself
     } finally {
       register?.close();
     }
   }
 
-  /** Confirms the end of one halt; it is over with the last one who has to. */
+  /** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
   async resume(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
     return this.#with(key, async (register, operator) => resumeHalt(register, operator, id, reason));
   }
 
-  /** Ends the freezes of a scope; halts stay. */
+  /** Lifts the freezes of a scope. Other halts stay active. */
   async thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
     const listed = await this.list();
     if (!listed.ok) return listed;
@@ -150,13 +152,13 @@ export class Halts {
     return { ok: true, value: thawed };
   }
 
-  /** What is in force, most severe first. */
+  /** The active halts, most severe first. */
   async list(): Promise<Outcome<readonly HaltRow[]>> {
     const listed = await this.#with<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: rowsOf(register) }));
     return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
-  /** The same, where nothing may be written: what is not there halts nobody. */
+  /** Like `list`, but creates and writes nothing. A missing record means that there are no halts. */
   look(): Outcome<readonly HaltRow[]> {
     const path = this.#places.haltRecord;
     if (isHaltPending(path)) return { ok: true, value: [PENDING_ROW] };
@@ -173,7 +175,7 @@ export class Halts {
     }
   }
 
-  /** All orders about one halt and what everybody said to it, in the order of time: for whoever looks back. */
+  /** The history of one halt: its orders and acknowledgements in chronological order. */
   async explain(id: string): Promise<Outcome<Explanation>> {
     return this.#with(null, async (register) => {
       const names = haltEpoch(id);
@@ -197,12 +199,12 @@ export class Halts {
     return this.#with(key, async (register, operator) => ({ ok: true, value: operatorsOf(register.read(), operator, null) }));
   }
 
-  /** Confirms that these may sign from now on; it takes what a resume takes. This repository's own key may go on to halt. */
+  /** Confirms a new set of operators, which needs the same quorum as a resume. The state directory's own key can still halt. */
   async setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
     return this.#with(key, async (register, operator, own) => changeOperators(register, operator, authority, own.publicKey));
   }
 
-  /** Raising what a run may use loosens a limit: it takes who may end a halt. Null = this key may. */
+  /** Raising a run's limits requires a key that may lift halts. Returns the problem, or null if `key` is such a key. */
   async refusalToRaise(run: string, key: string | null): Promise<Problem | null> {
     const asked = await this.#with(key, async (register, operator): Promise<Outcome<Problem | null>> => {
       const signer = register.read().authority.signers.find(({ publicKey }) => publicKey === operator.publicKey);
@@ -214,7 +216,7 @@ export class Halts {
     return asked.ok ? asked.value : asked.problem;
   }
 
-  /** Why what is in these scopes may not start or go on now; null = it may. */
+  /** Returns why work in these scopes may not start or continue, or null if it may. */
   async refusal(scopes: readonly string[]): Promise<Problem | null> {
     const asked = await this.#with(null, async (register): Promise<Outcome<Problem | null>> => {
       const log = register.read();
@@ -236,7 +238,10 @@ export class Halts {
     return asked.ok ? asked.value : asked.problem;
   }
 
-  /** `key`: whose order it is; `own`: the key that this repository was given, which is made when it is first needed. */
+  /**
+   * Opens the halt record, calls `act`, and turns record, key and disk-full errors into problems. `operator` signs with the key
+   * file `key`. `own` is the state directory's own key, which is created on first use and signs if `key` is null.
+   */
   async #with<T>(
     key: string | null,
     act: (register: HaltRegister, operator: Operator, own: Operator) => Promise<Outcome<T>>,
@@ -272,14 +277,14 @@ export function isHomeBusy(home: string): boolean {
 }
 
 export interface HaltAccount {
-  /** Of everybody who is asked and lives or has answered, by name: those who said nothing with themselves as what may still run. */
+  /** One answer for each process that is alive or has acknowledged. A silent process lists itself as possibly still running. */
   readonly answers: readonly HaltAnswer[];
   readonly silent: readonly Present[];
-  /** Asked, and their process died without an answer. */
+  /** The processes that died without acknowledging. */
   readonly gone: readonly Present[];
 }
 
-/** Who owes an answer to a halt, and what each has said to it. */
+/** Works out which registered processes must acknowledge a halt, and what each has answered. */
 export function accountFor(
   present: readonly Present[],
   { level, scope }: Pick<HaltRequest, 'level' | 'scope'>,
@@ -287,7 +292,7 @@ export function accountFor(
   lives: (process: Present['process']) => boolean,
 ): HaltAccount {
   const asked = present.filter((one) => isAsked(one, level, scope));
-  // A run ends soon after its answer, which counts all the same.
+  // A run exits soon after it acknowledges. Its answer still counts.
   const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || lives(one.process));
   return {
     answers: counted.map(({ who }) => answerOf(who, acks)),
@@ -305,7 +310,7 @@ function withHostName(answer: HaltAnswer, present: readonly Present[]): HaltAnsw
   return { ...answer, who, host, left: answer.left.map((one) => (one === answer.who ? who : one)) };
 }
 
-/** The network peers of the halted hosts that are not here, unless the halt names only one host, run or mesh. */
+/** The network peers of the halted hosts that the halt names but cannot reach, because they use another state directory. */
 function unreachedBy(scope: string, present: readonly Present[], acks: readonly HaltAck[]): readonly string[] {
   const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
   for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) here.add(followed);
@@ -313,7 +318,7 @@ function unreachedBy(scope: string, present: readonly Present[], acks: readonly 
   return [...peers].filter((peer) => !here.has(peer) && concerns(withAncestors([peer]), scope)).toSorted();
 }
 
-/** How many live hosts and wardens owe an answer to a halt that is older than they may take for it. */
+/** The number of live hosts and supervisors that have missed the deadline for acknowledging an active halt. */
 export function silentHosts(register: HaltRegister, now: number): number {
   const silent = new Set<string>();
   const old = register
@@ -337,12 +342,15 @@ function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean
   return `${ends ? over : 'resume confirmed, waiting for other operators'}${why}`;
 }
 
-/** Who has programs answers when they stopped, who has rooms when nothing new starts. */
+/**
+ * Whether a process must acknowledge this halt. `answers` is `stop` for a supervisor, which acknowledges halts that kill work,
+ * and `ease` for a run's host, which acknowledges halts that only block new work. Any other process acknowledges both.
+ */
 function isAsked({ answers, scopes }: Present, level: HaltRequest['level'], scope: string): boolean {
   return answers !== (abortsWork({ level }) ? 'ease' : 'stop') && concerns(scopes, scope);
 }
 
-/** The public key in this file, drawn now where there is none: for a person who becomes an operator. */
+/** Returns the public key of an operator's key file, and creates the file if it does not exist. */
 export function operatorKey(path: string): Outcome<string> {
   try {
     return { ok: true, value: openOperator(path).publicKey };
@@ -352,13 +360,13 @@ export function operatorKey(path: string): Outcome<string> {
   }
 }
 
-/** `.skein/`, which ignores itself, and the key in it. */
+/** Creates the state directory, with its `.gitignore` and its operator key, if necessary. Returns that key. */
 export function openHome(places: Pick<Places, 'home' | 'operatorSeed'>): Operator {
   makeHome(places.home);
   return openOperator(places.operatorSeed);
 }
 
-/** Nothing runs without a lease from the machine that is followed: for whoever asks what is halted, that is a halt. */
+/** A pseudo-halt for a missing lease from the followed machine. Nothing can run without it, so it is listed like a halt. */
 function unheard(): HaltRow {
   const by = 'the followed machine';
   return {
@@ -377,7 +385,7 @@ function mend(path: string, error: unknown): string {
   return `free space on the disk or correct the permissions of ${path}, then: ${LIST}`;
 }
 
-/** What is in force, most severe first. */
+/** The active halts, most severe first. */
 function rowsOf(register: HaltRegister): readonly HaltRow[] {
   const log = register.read();
   const rows = log.inForce(null).map((one) => rowOf(one, log));

@@ -1,4 +1,7 @@
-/** How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the record is unusable. */
+/**
+ * How an open host takes part in halts: the scopes that name it, its acknowledgements, and stopping when the halt record (the
+ * shared log of halt orders) is unusable.
+ */
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
 import type { Host } from '../../core/host/index.ts';
 import type { Halt } from '../../core/ports/index.ts';
@@ -7,14 +10,16 @@ import { type HaltWatch, watchHalts } from '../../runtime/embedded/halt/watch.ts
 import { hostId } from '../host-address.ts';
 import type { HostCommands } from '../host-commands.ts';
 
-/** Every name that `skein verify` may give the host. Their ancestor `host/<realm>` covers the whole realm. */
+/**
+ * The halt scopes of a host: every name that `skein verify` may give it. Their ancestor `host/<realm>` covers the whole realm.
+ */
 export function ownScopes(realm: string, name: string, label: string | undefined): readonly string[] {
   const id = hostId(realm, name);
   return [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`, ...(label?.startsWith('host/') === true ? [label] : [])];
 }
 
 interface Watched {
-  /** Of the halt record. */
+  /** The path of the halt record. */
   readonly path: string;
   readonly realm: string;
   readonly name: string;
@@ -29,13 +34,16 @@ export class HostHalts {
   #isStopped = false;
   #watch: HaltWatch | null = null;
 
-  /** Withdraws the lease at once when the host has to stop. Otherwise a retry could start in the rest of the lease. */
+  /**
+   * Wraps the halt port so that the permission lease ends as soon as the host has to stop. Otherwise a retry could start in the
+   * remaining time of the lease.
+   */
   gate(port: Halt): Halt {
-    port.onRecord(() => this.#watch?.look()); // notes what is running before the host's next turn cancels it
+    port.onRecord(() => this.#watch?.look()); // records what is running before the host's next turn cancels it
     return { ...port, lease: () => (this.#isBlind || this.#isStopped ? null : port.lease()) };
   }
 
-  /** The host ends what a halt covers by itself; this tells the halting command what that was. Returns a function that stops it. */
+  /** Acknowledges halts with the activities that the host cancels for them. Returns a function that stops watching. */
   watch(host: Host, { path, realm, name, scopes, activityScopes, peers }: Watched): () => Promise<void> {
     const id = hostId(realm, name);
     const watch = watchHalts(
@@ -47,6 +55,7 @@ export class HostHalts {
           return names.filter((one) => running.has(one));
         },
         peers: () => peers().flatMap((peer) => (peer === id ? [] : [`host/${realm}/${peer}`])),
+        // `blind` is called when the halt record becomes unreadable, and `sees` when it is readable again.
         blind: () => {
           this.#isBlind = true;
           host.endEffects();
@@ -61,7 +70,7 @@ export class HostHalts {
     };
   }
 
-  /** For a halt that can write nothing at all. With no record to lift it in, it lasts until the host is opened again. */
+  /** The socket command that stops the host when a halt cannot be written to disk. It lasts until the host is reopened. */
   commands(host: Host): HostCommands {
     return {
       'halt-unrecorded': async () => {

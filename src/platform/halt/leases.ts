@@ -1,7 +1,7 @@
 /**
- * Halts across machines, for a surface: one directory holds the halt record, others follow it. Who follows obeys the halts of both,
- * and starts nothing and runs nothing while it has no fresh lease from there. The stream between them is whatever command the user
- * named; nothing here opens a port.
+ * Halts across machines (`skein lease`). One state directory serves its halt record, and others follow it. A follower obeys both
+ * the served halts and its own, and runs nothing without a fresh lease from the serving machine. The transport is a command that
+ * the user names, a local directory or NATS; this module opens no port.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -23,9 +23,9 @@ import { backoffMs } from '../../core/structures/retry.ts';
 import { accountFor, openHome } from './halts.ts';
 import type { LeaseConnection, NatsLeases } from './nats-leases.ts';
 
-const AGAIN_MS = 250; // after a connection that ended, then twice as long each time: a lease lasts eight times as long
+const AGAIN_MS = 250; // the first reconnect delay, an eighth of a lease; it doubles after each failure
 const AGAIN_MS_MAX = 8000;
-const PATIENCE_MS = 4000; // whoever halts waits for 5 s, and is to hear by name who did not stop
+const PATIENCE_MS = 4000; // below the 5 s that `skein halt` waits, so that it learns which processes did not stop
 
 export interface Opened {
   readonly register: HaltRegister;
@@ -38,7 +38,7 @@ export function openHalts(home: string): Opened {
   return { own, register: new HaltRegister({ path: join(home, 'halt.db'), authority: own.alone }) };
 }
 
-/** Until the stream ends. */
+/** Serves the halts and leases of a state directory to one follower until the stream ends. */
 export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
   const { register, own } = openHalts(home);
   try {
@@ -48,7 +48,10 @@ export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
   }
 }
 
-/** With `serve`, grants leases until it is closed, and `onError` gets why a follower lost its connection. */
+/**
+ * Opens the NATS transport. In the role `serve`, it grants leases until it is closed, and `onError` receives the reason when a
+ * follower loses its connection.
+ */
 export async function openNatsLeases(
   home: string,
   url: string,
@@ -61,15 +64,15 @@ export async function openNatsLeases(
 
 export interface FollowRequest {
   readonly home: string;
-  /** A directory of this machine, a command that speaks over its stdin and stdout, or another transport. */
+  /** The serving side: a state directory on this machine, a command that uses its stdin and stdout, or another transport. */
   readonly place: { readonly home: string } | { readonly command: string } | { readonly connect: () => LeaseConnection };
   readonly clockBoundMs: number;
   readonly signal: AbortSignal;
-  /** Leases come, or come no more; then why. */
+  /** Called with null when leases start to arrive, and with the reason when they stop. */
   readonly onChange: (why: string | null) => void;
 }
 
-/** Follows until `signal`; connects again whenever the other end is gone. */
+/** Follows another halt record until `signal` is aborted, and reconnects with backoff whenever the connection ends. */
 export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
   const { register, own } = openHalts(home);
   let told: string | null | undefined;
@@ -116,13 +119,16 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
   }
 }
 
-/** Returns a function that says how the halt with an epoch of this record ended here, or null while some have yet to answer. */
+/**
+ * Returns a function that reports what the halt with a given epoch (sequence number) stopped on this machine. That function
+ * returns null while acknowledgements are outstanding, for at most `PATIENCE_MS`.
+ */
 export function haltAnswers(register: HaltRegister): (epoch: number) => Halted | null {
   const asked = new Map<number, number>();
   return (epoch) => {
     const halts = register.read().inForce(null);
     const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
-    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // it is over by now
+    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // the halt has already been lifted
     const { scope } = order;
     const { answers, silent } = accountFor(register.present(), { level, scope }, register.acknowledged(epoch), isAlive);
     const since = asked.get(epoch) ?? performance.now();
@@ -132,7 +138,7 @@ export function haltAnswers(register: HaltRegister): (epoch: number) => Halted |
   };
 }
 
-/** Whether halts of another machine hold here. */
+/** Whether this state directory follows the halts of another machine. */
 export function isFollowing(home: string): boolean {
   const { register } = openHalts(home);
   try {
@@ -142,7 +148,10 @@ export function isFollowing(home: string): boolean {
   }
 }
 
-/** The halts of the other machine hold here no longer, and no lease is needed: takes what the end of a halt takes. */
+/**
+ * Confirms that this directory stops following the other machine. This needs the same quorum as a resume; `over` is true once it
+ * is reached.
+ */
 export function endFollowing(home: string, key: string | null): { readonly refusal: Refusal | null; readonly over: boolean } {
   const { register, own } = openHalts(home);
   try {
@@ -155,6 +164,7 @@ export function endFollowing(home: string, key: string | null): { readonly refus
   }
 }
 
+/** An in-process connection to another state directory on this machine. */
 function near(home: string): LeaseConnection {
   const [here, there] = duplexPair();
   const served = serveLeases(home, { readable: there, writable: there }).then(

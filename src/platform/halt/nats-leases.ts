@@ -7,18 +7,18 @@ import { sha256Hex } from '../../core/kernel/index.ts';
 import { type CommandStream, openCrypto, openOperator, type TwoWay } from '../../runtime/embedded/index.ts';
 import { NatsClient, NatsLines } from '../../runtime/nats/index.ts';
 
-/** Its subjects are `sk.skein-halts.>`. */
+/** The realm that namespaces the NATS subjects: `sk.skein-halts.>`. */
 const REALM = 'skein-halts';
 
 export type LeaseConnection = Pick<CommandStream, 'stream' | 'close'>;
 
 export interface NatsLeases {
-  /** Connects to the machine that serves. */
+  /** Connects to the primary: the machine that serves leases. */
   readonly connect: () => LeaseConnection;
   close(): Promise<void>;
 }
 
-/** On the primary, `grant` serves the stream of each follower, and must not reject. It is null on a follower. */
+/** Connects to NATS. On the primary, `grant` serves the stream of each follower and must not reject. It is null on a follower. */
 export async function openLeaseLines(
   home: string,
   url: string,
@@ -45,7 +45,7 @@ export async function openLeaseLines(
   return { connect: () => connectionOver(lines.dial(primary)), close: () => lines.close().then(() => client.close()) };
 }
 
-/** A broken line only closes the stream, as a command that exits does. */
+/** Wraps a line (a duplex stream over NATS). An error only closes the stream, and `close` returns its message. */
 function connectionOver(line: Duplex): LeaseConnection {
   const readable = line.pipe(new PassThrough());
   let problem = '';

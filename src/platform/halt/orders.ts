@@ -1,4 +1,8 @@
-/** Lifting halts and changing the operators, on the halt record of a state directory or of a cluster. */
+/**
+ * Lifts halts and changes the set of operators by appending signed orders to the halt record of a state directory or a cluster.
+ * In an order, `names` is the epoch (sequence number) of the halt that it refers to, and `share` is the percentage of agents that
+ * may run.
+ */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import {
   ANY_KEY,
@@ -20,12 +24,12 @@ const LIST = 'skein halt --list';
 
 export type OrderRecord = Pick<HaltRegister, 'read' | 'append'>;
 
-/** The same key, whose orders name the person for whom a server signs. */
+/** Returns the same key under a name that includes the person for whom a server signs. */
 export function onBehalfOf(operator: Operator, person: string | undefined): Operator {
   return person === undefined || person === '' ? operator : { ...operator, name: `${person.slice(0, 100)} (${operator.name})` };
 }
 
-/** Confirms the end of one halt. It is over once enough operators have. */
+/** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
 export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
   const names = haltEpoch(id);
   if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST);
@@ -52,7 +56,7 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
   return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
 }
 
-/** What a thaw of the scope lifts; a problem if that is nothing. */
+/** Returns the freezes that a thaw of `scope` would lift, or a problem if there are none. */
 export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<readonly HaltRow[]> {
   const freezes = rows.filter(({ level }) => HALT_MODES[level].liftedBy === 'thaw');
   const frozen = freezes.filter((row) => row.scope === scope);
@@ -66,7 +70,7 @@ export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<read
   );
 }
 
-/** Confirms that these operators take over. The key `mayHalt` can still halt, also if it is not among them. */
+/** Confirms a new set of operators. The public key `mayHalt` keeps the right to halt even if it is not in the set. */
 export function changeOperators(
   record: OrderRecord,
   operator: Operator,
@@ -85,12 +89,14 @@ export function changeOperators(
   return { ok: true, value: operatorsOf(record.read(), operator, authority) };
 }
 
+/** An active halt in the form in which it is listed. */
 export function rowOf({ order, level }: HaltInForce, log: HaltLog): HaltRow {
   const { epoch, scope, by, reason, at, relayed } = order;
   const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
   return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
 }
 
+/** Lists the current operators, and the confirmations so far for the proposed set `asked`. */
 export function operatorsOf(log: HaltLog, { publicKey }: Operator, asked: HaltAuthority | null): OperatorsReport {
   const { signers, resumeNeeds } = log.authority;
   const operators = signers.map((signer) => ({ ...signer, you: signer.publicKey === publicKey }));

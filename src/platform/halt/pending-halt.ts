@@ -1,4 +1,7 @@
-/** `skein halt` when the halt record cannot be written, as on a full disk: everything stops, whatever the halt names. */
+/**
+ * The fallback of `skein halt` when the halt record cannot be written, as on a full disk. A marker file (the pending halt) stops
+ * everything, whatever scope was requested, and becomes a signed order once the record is writable again.
+ */
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
@@ -25,7 +28,7 @@ export const PENDING_ROW: HaltRow = {
   confirmed: [],
 };
 
-/** `failed`: why the order was not written. */
+/** Stops everything without writing an order. `failed` is the reason why the order could not be written. */
 export async function haltWithoutRecord(path: string, failed: Problem): Promise<Outcome<HaltReport>> {
   const began = performance.now();
   const present = presentIn(path);
@@ -33,7 +36,8 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   const durableMs = Math.round(performance.now() - began);
   const live = (): readonly Present[] => (present ?? []).filter(({ process }) => isAlive(process));
   const runs = live().filter(({ record }) => record !== null);
-  // With the mark, whoever is still there after one lease may do nothing. Without it nobody can be told, and a run survives a kill.
+  // With the marker, every process stops within one lease, so wait that long. Without it, kill the runs, which can be resumed
+  // later, and stop the other hosts over their command sockets.
   const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
   if (isMarked) while (mayAct()) await setTimeout(LOOK_MS);
   else for (const { process: host } of runs) kill(host.pid);
@@ -72,7 +76,7 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   return refuse('missing', `the halt did not take effect: ${failed.what}`, details, failed.next);
 }
 
-/** Turns a pending halt into an order. Throws `HaltRecordError` while that cannot be written. */
+/** Turns a pending halt into an order. Throws `HaltRecordError` if the record still cannot be written. */
 export function recordPendingHalt(path: string, register: HaltRegister, { name, sign }: Operator): void {
   if (!isHaltPending(path)) return;
   const draft = {
@@ -89,7 +93,7 @@ export function recordPendingHalt(path: string, register: HaltRegister, { name, 
   clearPendingHalt(path);
 }
 
-/** Tells the live hosts over their command sockets, which needs no disk space. Returns those that confirmed. */
+/** Stops the live hosts over their command sockets, which needs no disk space. Returns those that confirmed. */
 async function stopHosts(home: string): Promise<readonly StoredHost[]> {
   const [{ listHosts }, { askHost }] = await Promise.all([import('../home-hosts.ts'), import('../host-commands.ts')]);
   const live = listHosts(home).hosts.filter(({ pid }) => pid !== null);
@@ -97,7 +101,7 @@ async function stopHosts(home: string): Promise<readonly StoredHost[]> {
   return live.filter((_, i) => typeof answers[i] === 'object' && answers[i].ok);
 }
 
-/** Null when the record cannot be read. */
+/** The processes that are registered in the halt record, or null if it cannot be read. */
 function presentIn(path: string): readonly Present[] | null {
   let register: HaltRegister | null = null;
   try {
@@ -114,6 +118,6 @@ function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It has ended, or belongs to another user: the answer says whether it lives.
+    // The process has exited or belongs to another user. The caller reports whether it is still alive.
   }
 }

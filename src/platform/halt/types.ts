@@ -1,11 +1,12 @@
 /** Requests and results of halting and resuming. */
 import type { HaltLevel } from '../../core/protocol/index.ts';
 
+/** The result of `skein drill`, a rehearsed halt. `sound` is true if every step succeeded in time. */
 export interface DrillReport {
   readonly sound: boolean;
-  /** In the order in which they were taken. */
+  /** The steps of the drill in order, each with its duration and its deadline. */
   readonly steps: readonly { readonly step: string; readonly ms: number; readonly msMax: number | null; readonly ok: boolean }[];
-  /** Where the signed orders and acknowledgements of the drill are kept. */
+  /** The directory that keeps the signed orders and acknowledgements of the drill. */
   readonly evidence: string;
 }
 
@@ -29,7 +30,7 @@ export interface HaltRow {
 
 /** The answer of one host or process supervisor to a halt. */
 export interface HaltAnswer {
-  /** `warden run/12`, `mesh` */
+  /** The process that answered, such as `warden run/12` (the process supervisor of run 12) or `mesh`. */
   readonly who: string;
   /** For a fleet, flow, shard or other host that is not a run: its name in `skein verify --all`. */
   readonly host?: string;
@@ -77,27 +78,28 @@ export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
   readonly unknown?: readonly string[];
 }
 
+/** The result of one operator's confirmation of a resume. */
 export interface ResumeReport {
   readonly id: string;
   readonly scope: string;
-  /** False: others have to confirm it first. */
+  /** Whether the halt is lifted. False if other operators still have to confirm. */
   readonly over: boolean;
-  /** Roles that have confirmed, of `needs`, until the first of them lapses. */
+  /** The roles that have confirmed. `needs` roles must do so before `until`, when the first confirmation expires. */
   readonly confirmed: readonly string[];
   readonly needs: number;
   readonly until: number | null;
-  /** Percent that may go at first. */
+  /** The percentage of agents that may run in the first stage. */
   readonly share: number;
-  /** What still holds this scope. */
+  /** Other halts that still cover this scope. */
   readonly still: readonly HaltRow[];
 }
 
-/** Who may halt, and who together may resume. */
+/** The operators who may halt, and how many of them must confirm a resume. */
 export interface OperatorsReport {
   readonly operators: readonly { readonly role: string; readonly publicKey: string; readonly you: boolean }[];
   readonly resumeNeeds: number;
-  /** The key that asks. */
+  /** The caller's public key. */
   readonly publicKey: string;
-  /** A change that waits for others; null = none was asked for, or it holds already. */
+  /** A change of operators that awaits further confirmations. Null if none was requested or it has taken effect. */
   readonly waiting: { readonly confirmed: readonly string[]; readonly until: number | null } | null;
 }
