@@ -1,4 +1,7 @@
-/** A program's calls into its host: copies what is handed over, retries under overload, and rejects with error classes. */
+/**
+ * Implements a program's calls into its host (`say`, `submit` and queries). It copies the caller's data, retries while the host
+ * is overloaded or reloading, and turns refusals into typed errors.
+ */
 import { randomBytes } from 'node:crypto';
 import type { Acknowledge, Delivered, Host } from '../core/host/index.ts';
 import {
@@ -21,14 +24,14 @@ import {
 import { type LocalRequest, StoreError } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../core/protocol/index.ts';
 
-const DATA_BYTES_MAX = 64 * 1024 * 1024; // the tasks of a large run are one message
-const OFFERS_MAX = 8; // a message that is not acknowledged within so many reloads of the host never will be
-const OFFER_AGAIN_MS = 50; // then twice as long each time: a busy disk makes a reload take seconds
+const DATA_BYTES_MAX = 64 * 1024 * 1024; // all tasks of a large run arrive in one message
+const OFFERS_MAX = 8; // retries before a busy host's refusal becomes an error
+const OFFER_AGAIN_MS = 50; // the first retry delay; it doubles, because a reload on a busy disk takes seconds
 
 const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
 const aString = is.optional(is.string);
 const aRequestList = is.listOf(is.object);
-/** The headers that the host would otherwise trust. Encoding the message checks the rest. */
+/** Rules for the headers that the host would otherwise trust unchecked. Encoding the message validates the others. */
 const HEADERS = [
   ['id', anId],
   ['correlation', anId],
@@ -43,7 +46,7 @@ const HEADERS = [
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;
 
-/** What encoding an envelope relies on. It reports everything else as a refusal. */
+/** Checks only the fields that the envelope encoder assumes. The encoder reports any other problem as a refusal. */
 export const anEnvelope: OptionRule = is.rule('an envelope from makeEnvelope()', (value) => {
   const { id, type, dataschema, source, subject, audience, approvals, coordination } = (value ?? {}) as Partial<Envelope>;
   const hasNames = [id, type, dataschema, source, subject, audience].every((field) => typeof field === 'string');
@@ -55,7 +58,7 @@ export class HostCalls {
   readonly #address: string;
   readonly #now: () => number;
   readonly #local = new WeakSet<Envelope>();
-  /** Rejects each `say` that has no answer yet. A failed host answers none of them. */
+  /** The `reject` function of each call that awaits its acknowledgement. A failed host never answers, so `fail` calls them. */
   readonly #unanswered = new PassingMap<(error: Error) => void, true>();
   #failure: SkeinError | null = null;
   #isClosed = false;
@@ -88,7 +91,7 @@ export class HostCalls {
     this.#isClosed = true;
   }
 
-  /** A query with callbacks. Once the host has ended, the reason for that replaces its error. */
+  /** Runs a callback-style query as a promise. If the host has failed or closed, that error replaces the query's own. */
   run<T>(call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const ended = this.#ended();
@@ -99,6 +102,7 @@ export class HostCalls {
     });
   }
 
+  /** Sends a message to the host's actors, and resolves with the reply once the message is durably handled. */
   say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
     return new Promise((resolve, reject) => {
       const envelope = this.#envelopeOf(contract, data, spoken);
@@ -112,7 +116,7 @@ export class HostCalls {
       checkArgument('submit', 'room', room, is.string);
       checkArgument('submit', 'requests', requests, aRequestList);
       try {
-        assertCanonical(requests); // inside the actor, the same failure would reload the host
+        assertCanonical(requests); // inside the actor, the same failure would make the host reload
       } catch (cause) {
         throw new InvalidDataError(`a request of a handler cannot be stored: ${messageOf(cause)}`, { cause });
       }
@@ -121,7 +125,7 @@ export class HostCalls {
     });
   }
 
-  /** Offers an input again while the host is overloaded or reloading. */
+  /** Delivers an input, and retries with exponential backoff while the host is overloaded or reloading. */
   #offer(
     what: string,
     deliver: (acknowledge: Acknowledge) => Delivered,

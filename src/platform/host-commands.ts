@@ -1,6 +1,7 @@
 /**
- * The way from a command to a host by its store: to the open one over a socket whose name follows from the store, and into the store of one
- * that nobody has open. Knows no verb and no record.
+ * Lets a CLI command reach a host, given the path of its store. A running host is called over a Unix socket whose name is derived
+ * from that path. For a stopped host, `changeStored` writes to the store directly. The commands themselves are defined by the
+ * callers.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,14 +18,17 @@ import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
 const HOST_ANSWERS_MS = 5000;
 
-/** What an open host does for whoever has its directory, by verb. */
+/** The handlers of a host's command socket, by command name. */
 export type HostCommands = Readonly<Record<string, (request: ControlRequest) => Promise<ControlAnswer>>>;
 
 function socketOf(store: string, directory: string = socketHome()): string {
   return join(directory, `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`);
 }
 
-/** The directory of sockets depends on the environment, which MCP clients, cron and ssh do not pass on. So an open host names its own. */
+/**
+ * The file in which a running host records its socket directory. The default directory depends on environment variables, which
+ * MCP clients, cron and ssh do not pass on.
+ */
 function pointerOf(store: string): string {
   return join(dirname(store), 'socket-directory');
 }
@@ -58,7 +62,7 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
   };
 }
 
-/** A text where no host answers: why. */
+/** Sends a command to a running host. Returns its answer, or a string with the reason if no host answers. */
 export async function askHost(
   store: string,
   request: ControlRequest,
@@ -69,21 +73,21 @@ export async function askHost(
 
 export interface StoredChange {
   readonly write: RecordWrite;
-  /** For the ledger: canonical, and because of which message. */
+  /** The body of the ledger entry that records the change. `causation` is the id of the message concerned. */
   readonly body: Json;
   readonly causation: Id | null;
 }
 
 /**
- * Changes one record of a host that is not open, as its next life finds it. False: `change` found nothing to do. Rejects with `StoreError`,
- * `busy` where a process has it open.
+ * Changes one record in the store of a stopped host, which sees the change when it next opens. Returns false if `change` returns
+ * null. Rejects with `StoreError`, whose code is `busy` if a process has the store open.
  */
 export async function changeStored(
   path: string,
   change: (records: readonly StoredWrite[], now: number) => StoredChange | null,
 ): Promise<boolean> {
   const before = readStore(path);
-  // Journaled like every other opening: a gap would keep the whole run from being replayed, forked and explained.
+  // Journal this opening like any other: a gap in the journal would break `replay`, `fork` and `explain` for the whole run.
   const store = new SqliteStore({ path, realm: before.realm, host: before.host, journal: 'contracts' });
   const { incarnation, records } = await new Promise<Opened>((resolve, reject) =>
     store.open((error, opened) =>

@@ -10,7 +10,7 @@ export interface RecordedDecision {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** The decisions among `count` entries from `from`, and the length of the ledger. Throws `StoreError`. */
+/** Returns the decisions among `count` entries starting at index `from`, and the length of the ledger. Throws `StoreError`. */
 export function readDecisions(
   store: string,
   from: number,

@@ -49,7 +49,7 @@ export interface OpenHost {
   readonly alerts: readonly Alert[];
   /** @internal Passes requests of running activities to their actor, and resolves once they are durably handled. */
   readonly submit?: (room: string, requests: readonly LocalRequest[]) => Promise<unknown>;
-  /** @internal Its store, for erasing a user. */
+  /** @internal Gives access to the host's store for erasing a user's data. */
   readonly erasable?: () => Promise<ErasableStore>;
   /** @internal Raises the alert for a failing store. */
   readonly reportStorageFailure?: (error: Error) => void;

@@ -63,7 +63,7 @@ export interface HostOptions {
   readonly backend?: HostBackend;
   /** @internal Commits on one thread together with the other hosts that ask for it. */
   readonly sharedThread?: true;
-  /** @internal The ledger covers the durable messages to other hosts, for `skein proof`. */
+  /** @internal Records digests of durable messages to other hosts in the ledger, for `skein proof`. */
   readonly digestsSent?: true;
   /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
   readonly halts?: HaltRegister;
@@ -144,7 +144,9 @@ const ACTIVITY_RULES: OptionRules<ActivitiesOptions> = {
 };
 const ACTIVITIES = is.shape<ActivitiesOptions>(ACTIVITY_RULES);
 
-/** Further fields are allowed: a run passes an object that has more. */
+/**
+ * Picks the known activity options for validation. Unknown ones are tolerated, because a run passes an object with extra fields.
+ */
 function knownActivityOptions(given: object): object {
   return Object.fromEntries(Object.entries(given).filter(([key]) => Object.hasOwn(ACTIVITY_RULES, key)));
 }
@@ -202,7 +204,9 @@ export function checkedHostOptions(given: HostOptions): HostOptions {
   ) as unknown as HostOptions;
 }
 
-/** A shallow copy without the options that are null or undefined. What is not an object is left for `checkOptions` to report. */
+/**
+ * Returns a shallow copy without the options that are null or undefined. A non-object is returned for `checkOptions` to report.
+ */
 export function withoutNulls<T>(options: T, except: readonly string[] = []): T {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) return options;
   const keys: string[] = [];

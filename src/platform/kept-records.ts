@@ -1,4 +1,7 @@
-/** Records that a surface keeps across its own death, by key. One process at a time has them; each change is durable when it is told. */
+/**
+ * A small durable key-value store for a surface, such as the A2A server, whose records must survive a restart. Only one process
+ * can have it open. A change is durable when its promise resolves.
+ */
 import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';
 import { type Opened, StoreError } from '../core/ports/index.ts';
@@ -10,14 +13,14 @@ import type { Outcome } from './types.ts';
 const RECORD_VERSION = 1;
 
 export interface KeptRecords {
-  /** As they were when this was opened, by key. */
+  /** The records by key, as they were when the store was opened. */
   readonly before: ReadonlyMap<string, Json>;
-  /** null removes it. Rejects with `StoreError` when it could not be kept. */
+  /** Writes a record, or deletes it if `value` is null. Rejects with `StoreError` if the commit fails. */
   readonly put: (key: string, value: Json | null) => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
-/** `name` of whom they are: `a2a`. They lie among the stores of hosts, and are kept by backups as these are. */
+/** Opens the records of the surface `name`, such as `a2a`. They are stored among the hosts' stores, so backups include them. */
 export async function openKeptRecords(repository: string, name: string): Promise<Outcome<KeptRecords>> {
   const host = sha256Hex(name).slice(0, 12);
   const path = join(repository, '.skein', 'hosts', host, 'store.db');

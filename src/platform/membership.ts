@@ -1,8 +1,7 @@
 /**
- * A host among those of its realm: its keys, the log that says who belongs, the bus to the others, and the agents it speaks for.
- * Where the others are is decided here once: in the same home, or on any machine that reaches the same NATS server.
- * Once an hour it looks whether a key or a certificate grows old and announces the next one, so that nothing runs out while it
- * runs. What is said over the bus is not its business.
+ * A host's membership of its realm (a group of hosts): its keys, the signed membership log, the bus to its peers, and the
+ * certificates of the agents on whose behalf it sends messages. The peers either share its state directory or connect to the same
+ * NATS server. An hourly check rotates keys and renews certificates before they expire.
  */
 import { join } from 'node:path';
 import { catalogue } from '../core/contracts/index.ts';
@@ -27,27 +26,27 @@ const SAID: readonly ContractKind[] = ['intent', 'event', 'state'];
 
 export interface MemberOptions {
   readonly realm: string;
-  /** 12 hexadecimal digits. */
+  /** The host id: 12 hexadecimal digits. */
   readonly host: string;
   readonly home: string;
-  /** Null: the hosts of this home. */
+  /** The NATS server, or null to connect only to the hosts of this state directory. */
   readonly nats: string | NatsPlace | null;
-  /** Of this host alone. */
+  /** The directory for this host's own files. */
   readonly directory: string;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   readonly contracts: readonly Contract[];
-  /** What the bus refused and the rules for halts have to know. */
+  /** Receives the security violations that the bus detects, for the automatic halt rules. */
   readonly observe: (seen: Observed) => void;
   readonly onUndelivered: MachineBusOptions['onUndelivered'];
-  /** Of its store; 0 before it is open. */
+  /** The incarnation number of the host's store, or 0 before the store is open. */
   readonly incarnation: () => number;
 }
 
-/** The bus of a member, which shows certificates and can be left. */
+/** A member's bus, which can also verify messages, announce certificates and close. */
 type MemberBus = Bus & Membership & Pick<MachineBus, 'verify' | 'certify' | 'close'>;
 
-/** What hosts of a realm share, wherever they are. */
+/** What the hosts of a realm share, on one machine or over NATS: a coordination store (`register`) and a bus. */
 interface Ground {
   readonly register: SharedRegister;
   readonly openBus: (options: Omit<MachineBusOptions, 'register'>) => Promise<MemberBus>;
@@ -60,6 +59,7 @@ interface Spoken {
   readonly since: number;
 }
 
+/** One host's membership. Create it with `Member.join`. */
 export class Member {
   readonly register: SharedRegister;
   readonly members: Members;
@@ -82,7 +82,8 @@ export class Member {
     this.#keys = keys;
     this.#clock = clock;
     this.#agents = agents;
-    this.#tending = setInterval(() => void this.tend().catch(() => {}), TENDED_MS); // the register was busy: there is time
+    // A busy coordination store is retried in an hour, well before expiry.
+    this.#tending = setInterval(() => void this.tend().catch(() => {}), TENDED_MS);
     this.#tending.unref();
   }
 
@@ -90,7 +91,7 @@ export class Member {
     const { realm, host, home, nats, directory, clock, telemetry, contracts, observe, onUndelivered, incarnation } = options;
     const now = (): number => clock.now();
     const { crypto } = await openCrypto();
-    // On other machines hosts are let in by a key of the realm: whoever reads it there can join, and no more.
+    // Over NATS, a separate realm key admits hosts, so a machine that has it can join but cannot act as an operator.
     const operator =
       nats === null ? openHome({ home, operatorSeed: join(home, 'operator.seed') }) : openOperator(join(home, 'realm.seed'));
     const ground = nats === null ? ofHome(home, realm) : await overNats(nats, { realm, host, operator, crypto });
@@ -119,7 +120,7 @@ export class Member {
           },
           crypto,
           ring: members.ring,
-          refresh: () => members.refresh()?.catch(() => {}), // the server is away: who is new knocks again
+          refresh: () => members.refresh()?.catch(() => {}), // the server is unreachable; a new peer will retry its handshake
           signer: (member, time) => keys.signer(member, time),
           contracts: known,
           certificates: () => [...agents.values()].map(({ certificate }) => certificate),
@@ -135,19 +136,21 @@ export class Member {
     }
   }
 
-  /** From now on messages of this agent may come from here: it is let in, and its own key says so to the others. */
+  /**
+   * Admits an agent to the realm, and announces a certificate, signed by the agent's key, that lets this host send its messages.
+   */
   async speakFor(agent: string, kinds: readonly ContractKind[] = SAID): Promise<void> {
     await this.members.admit(agent, this.#keys.signer(agent, this.#clock.now()));
     this.#certify(agent, kinds);
     this.bus.certify();
   }
 
-  /** It moved: its certificate here is not renewed, and counts for a day at most. */
+  /** Stops renewing the certificate of an agent that has moved. The current one expires within a day. */
   stopSpeakingFor(agent: string): void {
     this.#agents.delete(agent);
   }
 
-  /** Announces the next key of whoever needs one, and renews certificates at half of their life. */
+  /** Rotates the keys that are due, and renews each certificate that is halfway to its expiry. */
   async tend(): Promise<void> {
     const now = this.#clock.now();
     for (const member of [this.#keys.host, ...this.#agents.keys()]) {

@@ -1,7 +1,7 @@
-/** Where a mesh of so many agents keeps its records. */
+/** The paths at which a mesh of numbered agents keeps its records. */
 import { join } from 'node:path';
 
-/** Of the mesh's own host. */
+/** The directory of the mesh's host. `started` is the number of agents, which identifies the mesh in a state directory. */
 export function storeDirectory(home: string, started: number | string): string {
   return join(home, 'mesh', String(started));
 }

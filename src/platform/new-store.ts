@@ -1,10 +1,13 @@
-/** One commit to a store that no host is at work on: records, and an entry that says what was done. */
+/** Makes a single commit to a store that no host has open: some records, and a ledger entry that describes the change. */
 import { canonicalJson, type Id, type Json } from '../core/kernel/index.ts';
 import type { RecordWrite } from '../core/ports/index.ts';
 import type { SqliteStoreOptions } from '../runtime/embedded/index.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
-/** `still` is asked once nobody else can write; false: it changes nothing and answers false. Rejects with `StoreError`, `busy` among others. */
+/**
+ * Commits `writes` together with a ledger entry whose body is `says`. The precondition `still` is checked once the store is
+ * locked; if it fails, nothing is committed and the result is false. Rejects with `StoreError`, for example `busy`.
+ */
 export async function commitOnce(
   options: SqliteStoreOptions,
   writes: readonly RecordWrite[],
@@ -15,7 +18,7 @@ export async function commitOnce(
   const incarnation = await new Promise<number>((resolve, reject) =>
     store.open((error, opened) => (error === null ? resolve(opened!.incarnation) : reject(error))),
   );
-  // The last id of its incarnation: no host draws it.
+  // Use the highest id of this incarnation, which a host never generates.
   const id = `${options.host}${incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}` as Id;
   const entries = [{ kind: 'config' as const, id, causation: null, time: Date.now(), body: canonicalJson(says) }];
   const commits = still();

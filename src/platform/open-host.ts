@@ -1,11 +1,11 @@
 /**
- * A host on this machine with whatever rooms it is given: store, clock, keys, halt record, gate, activities, journal, index and
- * bus put together in one call. Hosts of a realm that share a home find each other by themselves, in one process, in worker
- * threads or in processes of their own. It holds no rule of a domain; who wants to see something is told what was committed.
+ * `openHost`: assembles a host for the given actors from its store, clock, keys, halt record, policy gate, activities, journal,
+ * search index and bus. Hosts of a realm that share a state directory discover each other, whether they run in one process, in
+ * worker threads or in separate processes. This module has no domain logic; features observe their state through `onCommitted`.
  *
- *   <home>/  halt.db · operator.seed · policy/ · register.db        for all hosts of this directory
- *            realm.seed                                             where they meet hosts of other machines
- *   <home>/hosts/<host>/  store.db · identity.seed · blobs/         for one of them
+ *   <home>/  halt.db · operator.seed · policy/ · register.db        shared by all hosts of the state directory
+ *            realm.seed                                             authenticates hosts on other machines
+ *   <home>/hosts/<host>/  store.db · identity.seed · blobs/         one host's own files
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -77,8 +77,8 @@ import { Residence } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
-const REMOTE_COMMIT_MS = 250; // contracts' latency targets assume a local disk
-const FULL_MS = 1; // a host whose inbox is full has turns enough to work on meanwhile
+const REMOTE_COMMIT_MS = 250; // the lowest latency target on a remote backend; contracts assume a local disk
+const FULL_MS = 1; // how long delivery pauses when the inbox is full; the host has work meanwhile
 
 export type { HostOptions, HostPlan, HostRule, OpenHost };
 
@@ -107,7 +107,7 @@ export class CannotStart extends SkeinError {
 
 const segmentOf: SegmentOf = (room, table) => `${room} ${table}`;
 
-/** Null where nobody asked for a seal. Throws `StoreError` where the passphrase is not the one that sealed it. */
+/** Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the passphrase is wrong. */
 function keysOf(passphrase: string | undefined, directory: string, id: string): SegmentKeys | null {
   const path = join(directory, 'store.keys');
   const isSealed = existsSync(path);
@@ -120,7 +120,7 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
       `the data in ${directory} is not encrypted: only a new host can have a passphrase, so use another name`,
     );
   const keys = new SegmentKeys({ path, master: masterOf(passphrase, `host ${id}`) });
-  if (!isSealed) keys.rotate('ledger'); // a first one, so that the file says from now on that there is a seal
+  if (!isSealed) keys.rotate('ledger'); // the first key creates the file, which marks the store as encrypted
   return keys;
 }
 
@@ -142,7 +142,7 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
 export async function openHost(options: HostOptions): Promise<OpenHost> {
   const plan = checkedHostOptions(options);
   const { realm, name, rooms } = plan;
-  // Plain JavaScript forgets them without a word, and a host without them dies later, far from here.
+  // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
   if (!isToken(realm) || typeof name !== 'string' || name === '')
     throw new CannotStart(
       `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
@@ -159,7 +159,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     for (const close of opened.splice(0).toReversed()) await close();
   };
   try {
-    checking(); // now, not when the first message waits for it
+    checking(); // loads the schema validator now, so that the first message does not wait for it
     if (plan.nats !== undefined && (plan.home === undefined || plan.peers === 'none' || plan.bus !== undefined))
       throw new CannotStart(
         '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
@@ -178,7 +178,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const isJournaled = plan.unjournaled !== true && keys === null;
     const { backend } = plan;
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
-    // What lies in a place of its own is nobody's to answer for, unless its label says where it is found.
+    // The state directory's witness, which countersigns ledgers, covers a host in a custom directory only if it has a label.
     const isFound = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
     const witness = !isFound ? {} : { witness: { path: witnessOf(home), name: plan.label ?? `host/${realm}/${name}` } };
     const journaling = isJournaled ? ({ journal: plan.record === true ? 'full' : 'contracts' } as const) : null;
@@ -194,14 +194,14 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         ...(plan.digestsSent === true ? { digestsSent: true } : {}),
       });
     const keyHolder = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
-    // With the key of this home as its authority, or a halt by rule could not be written before a person wrote one.
+    // Create the record with this directory's key as its authority, so that a rule can halt before any operator has done so.
     const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: keyHolder().alone });
     if (plan.halts === undefined) opened.push(() => halts.close());
     const rules = new AutomaticHalts({ register: halts, operator: keyHolder, scope: plan.scopes?.[0] ?? `host/${id}` });
     const peers = plan.peers ?? (plan.home === undefined || plan.bus !== undefined ? 'none' : 'machine');
     const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(plan.contracts ?? [])];
     let incarnation = 0;
-    let giveUp: Host['undelivered'] = () => {}; // until there is a host nothing is sent
+    let giveUp: Host['undelivered'] = () => {}; // nothing is sent before the host exists
     const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
       telemetry.measure('skein_bus_undelivered_messages_total', 1);
       giveUp(envelope, refusal);
@@ -238,7 +238,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     halt.onRecord(() => void soon(() => rules.look()));
     const isSecret = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
     const gate = gateOf(plan, new PolicyFiles(home, !isSecret), address, contracts, rules.observe);
-    let reportStorageFailure: (error: Error) => void = () => {}; // until there are alerts
+    let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
     const host: Host = new Host({
       realm,
       host: id,
@@ -259,12 +259,13 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       gate: plan.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
       observe: rules.observe,
-      // What is sealed nobody else can have changed, and its ledger says nothing that could be read here.
+      // Lets the host check a dead letter against its ledger entry. Encrypted stores are tamper-proof, and their entries are
+      // unreadable here.
       ...(keys === null && plan.seal === undefined && backend === undefined
         ? { witnessed: (letter) => readBurial(path, letter) as Json }
         : {}),
       scopes,
-      // What came over a line was read from a frame; what a program says here is held to the same limits, but for the size of the whole.
+      // The bus verifies messages that arrived in a frame. Local messages get the same limits, except for the total size.
       verify: (envelope, again) =>
         (shared === undefined || calls.isLocal(envelope) || plan.overlay?.carries(envelope) === true
           ? findUnsayable(envelope)
@@ -293,7 +294,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     });
     const calls: HostCalls = new HostCalls(host, address, () => clock.now());
     await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
-    rules.look(); // at what was ordered while nobody ran
+    rules.look(); // checks the orders that were written while no host ran
     opened.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);
     giveUp = (envelope, refusal) => host.undelivered(envelope, refusal);
@@ -326,27 +327,28 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
           return silentHosts(halts, Date.now());
         } catch (error) {
           if (!(error instanceof HaltRecordError)) throw error;
-          return 0; // nothing starts here without the record, and whoever is asked to start something says so
+          return 0; // an unreadable halt record already blocks all work, and is reported there
         }
       },
       say(alert) {
         onAlert(alert);
-        void spoken.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // it was closed meanwhile
+        void spoken.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
       },
     });
     opened.push(() => alerts.close());
     reportStorageFailure = (error) => alerts.storeFailed(error);
-    // On a backend the host only records prunings: its node plans them and carries them out.
+    // With a backend, the host only records prunings. The cluster node plans and performs them.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
     opened.push(() => pruner.close());
-    // A node's log also has the decisions of partitions that have moved away.
+    // A cluster node expires the whole policy log, which includes the decisions of partitions that have moved away.
     const decider = backend === undefined ? hostId(realm, name) : undefined;
     if (plan.retention !== undefined)
       opened.push(
         keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
       );
     if (plan.home !== undefined) {
-      // Where there can be no socket its letters wait until it is closed.
+      // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
+      // closed.
       const commands: HostCommands = {
         ...letterCommands(spoken.say),
         ...hostHalts.commands(host),
@@ -414,7 +416,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
   }
 }
 
-/** Takes what the bus brings. What finds no place now is offered again; a host that reloads is a full one. */
+/** Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the message is offered again. */
 function hear(bus: Bus, address: string, host: Host): void {
   let waits = false;
   bus.attach(address, (envelope, _pull, received = envelope) => {
@@ -431,6 +433,7 @@ function hear(bus: Bus, address: string, host: Host): void {
   });
 }
 
+/** Sends each measurement to the host's own metrics and to the caller's telemetry. */
 function both(own: Telemetry, given: Telemetry | undefined, owner: string): Telemetry {
   if (given === undefined) return own;
   const measure = guarded(`telemetry of ${owner}`, (name: string, value: number) => given.measure(name, value));
@@ -453,6 +456,7 @@ function permitOf({ permit }: HostOptions): Permit {
   };
 }
 
+/** The host's policy gate: its own `rules`, combined with the `policy` option or else with the active policy. */
 function gateOf(
   { rules = [], policy }: HostOptions,
   files: PolicyFiles,
@@ -467,7 +471,10 @@ function gateOf(
   return opened.value;
 }
 
-/** Most hosts are never asked: the index is built from the store by the first question, and kept up from then on. */
+/**
+ * The search index of a host's records. Most hosts are never searched, so it is built on the first search and updated from then
+ * on.
+ */
 class LazyIndex {
   readonly #stored: () => readonly StoredWrite[];
   #index: SqliteQuery | null = null;
@@ -486,7 +493,7 @@ class LazyIndex {
   find(request: QueryRequest): Promise<QueryAnswer> {
     if (this.#index === null) {
       this.#index = new SqliteQuery();
-      // What is durable and was not told yet comes again, in order: the last word on each record is the same.
+      // Commits that are durable but not yet reported will be applied again in order, which gives the same final state.
       this.#index.apply(this.#stored(), true);
     }
     const index: Query = this.#index;

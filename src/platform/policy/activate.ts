@@ -19,7 +19,7 @@ import { REPLAYED_MAX, COVERAGE_MIN, testPolicy, shadowPolicy } from './evaluate
 import type { LoadedPolicy } from './load.ts';
 import { PRIMITIVES, policyState, reviewersOf, storedSet, somePolicyFiles } from './state.ts';
 
-const COMPARED = 10_000; // random requests put to both evaluators; takes a few seconds
+const COMPARED = 10_000; // random requests on which the compiled set and Cedar are compared; takes a few seconds
 
 export interface ActivationReport {
   readonly policy: string;
@@ -135,6 +135,7 @@ export async function activatePolicy(
 
 const CHECK = 'skein contracts check <old> <new> shows what breaks';
 
+/** The problem to return if another activation or rollback was recorded first. */
 function overtaken(): Outcome<never> {
   return refuse(
     'refused',

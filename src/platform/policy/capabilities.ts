@@ -1,7 +1,9 @@
 /**
- * Capabilities of a repository: handed out by a reviewer, passed on narrower by whoever holds one, and accepted for a principal by the
- * holder's own key, so that nobody uses a chain that was made for somebody else. What was accepted the gate in force reads; a chain
- * that widens, expired or is signed by nobody who may is worth nothing, wherever its file came from.
+ * Grants, delegates and accepts capabilities: signed permissions that can only be narrowed.
+ *
+ * A policy reviewer issues a capability, and each holder can delegate a subset of it, which forms a chain. The last holder
+ * accepts it for one principal by signing with its own key, so a copied chain is useless to others. The policy gate honours
+ * accepted capabilities, and ignores a chain that widens its terms, has expired or does not start at a reviewer.
  */
 import { canonicalJson, fromHex, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -18,7 +20,7 @@ import type { Outcome } from '../types.ts';
 
 const PRIMITIVES = { verify: verifyReview };
 
-/** What is handed from one to the next, as JSON. */
+/** The JSON file in which a capability is passed to its next holder. */
 export interface CapabilityFile {
   readonly schema: 'skein.capability.v1';
   readonly chain: readonly CapabilityLink[];
@@ -27,7 +29,7 @@ export interface CapabilityFile {
 interface Accepted {
   readonly chain: readonly CapabilityLink[];
   readonly principal: string;
-  /** Of the holder, over the capability and the principal. */
+  /** The holder's signature over the capability id and the principal. */
   readonly signature: string;
 }
 
@@ -35,12 +37,12 @@ const acceptance = (id: string, principal: string): Uint8Array =>
   utf8(canonicalJson({ purpose: 'skein.capability-use.v1', id, principal }));
 
 export interface GrantOptions {
-  /** Private key in PEM: of a reviewer for a new one, of the holder for one that is passed on. */
+  /** Path of a private key in PEM format: a reviewer's for a new capability, the holder's for a delegation. */
   readonly key: string;
-  /** Public key of who gets it: a PEM file or 64 hexadecimal digits. */
+  /** The recipient's public key: a PEM file or 64 hexadecimal digits. */
   readonly to: string;
   readonly terms: Omit<CapabilityTerms, 'holder'>;
-  /** What is passed on. */
+  /** The capability to delegate, or null to issue a new one. */
   readonly from: CapabilityFile | null;
   readonly authorities: readonly Reviewer[];
   readonly now: number;
@@ -61,7 +63,7 @@ export function grantCapability({ key, to, terms, from, authorities, now }: Gran
   return refuse('policy', `the capability would be invalid: ${checked.problem}`, [], next);
 }
 
-/** From now on the gate in force counts it for this principal. */
+/** Verifies a capability and stores the holder's acceptance, so that the policy gate applies it to `principal`. */
 export function acceptCapability(
   files: PolicyFiles,
   { chain }: CapabilityFile,
@@ -84,7 +86,10 @@ export function acceptCapability(
   return { ok: true, value: capability };
 }
 
-/** Read once when a gate opens; whether one has expired is asked with each deed. */
+/**
+ * Loads the accepted capabilities and returns a lookup by principal. This runs once when a gate opens, so expiry is not checked
+ * here; the gate checks it on each request.
+ */
 export function acceptedCapabilities(
   files: PolicyFiles,
   authorities: readonly Reviewer[],

@@ -1,14 +1,17 @@
-/** Cases for policies: a deed and what is expected of the gate. Reads them field by field and says which one is wrong. */
+/**
+ * Parses the test cases of a policy set. A case is a request (a message or an effect) and the verdict expected from the policy
+ * gate. Errors name the file, the case and the field.
+ */
 import type { Action } from '../../core/ports/index.ts';
 
-const CASES_MAX = 10_000; // of one set
+const CASES_MAX = 10_000; // per policy set
 
 export interface PolicyCase {
   readonly file: string;
   readonly name: string;
   readonly action: Action;
   readonly expect: 'allow' | 'deny' | 'trim' | 'ask';
-  /** Code of the decision, where the case asks for one. */
+  /** The expected reason code of the decision, or null to accept any. */
   readonly reason: string | null;
 }
 
@@ -16,7 +19,7 @@ export type ReadCases =
   | { readonly ok: true; readonly cases: readonly PolicyCase[] }
   | { readonly ok: false; readonly problems: readonly string[] };
 
-/** `now` stands for `at` where a case has none. */
+/** Parses the cases in these JSON files. `now` is the time of a case that has no `at`. */
 export function readCases(files: readonly { readonly file: string; readonly json: unknown }[], now: number): ReadCases {
   const problems: string[] = [];
   const cases = files.flatMap(({ file, json }) =>

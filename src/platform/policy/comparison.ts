@@ -20,7 +20,7 @@ interface ComparedPolicy {
   readonly entities: unknown;
 }
 
-/** The first difference in words, or null. */
+/** Returns a description of the first request on which the two disagree, or null if they always agree. */
 export function compareWithEngine({ set, cedar, schema, entities }: ComparedPolicy, requests: number): string | null {
   const draw = randomRequests(
     schema,
@@ -29,7 +29,8 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     seededRandom(set.hash),
   );
   if (draw === null) return 'the schema has no action that applies to anything';
-  // Permits and forbids apart: together the engine names no permit that a forbid outweighs, and would hide what differs there.
+  // Evaluate permits and forbids separately. Cedar does not report a permit that a forbid overrides, which would hide
+  // differences.
   const sides = ['permit', 'forbid'].map((effect) => {
     const ids = new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
     return cedar.filter(({ id }) => ids.has(id));
@@ -49,7 +50,8 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const replaced = new Set(own.value.map(({ ref }) => ref.key));
     const all = [...request.entities, ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(listed[at]!.ref.key))];
     let answers = withSchema.map((reference) => reference({ ...request, entities: all }));
-    // Under a schema Cedar also refuses what Skein only notes, such as an undeclared attribute. Then both sides read without it.
+    // With a schema, Cedar rejects requests that Skein only warns about, such as an undeclared attribute. In that case both
+    // evaluate without the schema.
     const isTyped = answers.every((each) => each.ok);
     if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...all, ...actions] }));
     const refused = answers.find((each) => !each.ok);

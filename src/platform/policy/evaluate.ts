@@ -4,7 +4,7 @@ import type { Action } from '../../core/ports/index.ts';
 import type { PolicyFiles } from '../../runtime/embedded/index.ts';
 import type { LoadedPolicy } from './load.ts';
 
-export const REPLAYED_MAX = 10_000; // recorded decisions of a shadow run
+export const REPLAYED_MAX = 10_000; // the most recorded decisions that `shadowPolicy` replays
 const SHOWN_MAX = 20; // differences listed in a report; `changed` counts all
 export const COVERAGE_MIN = 80; // percent of the policies that test cases must cover
 
@@ -71,7 +71,7 @@ export interface RecordedDecision {
 export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: number = REPLAYED_MAX, upTo?: number): ShadowReport {
   const recorded = files.decisions(Math.min(max, REPLAYED_MAX), upTo) as readonly RecordedDecision[];
   const own = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
-  // A review that is overdue now was not necessarily overdue when the decision was made.
+  // Do not deny for an overdue policy review (`say` only reports it): it may not have been overdue when the decision was made.
   const gate = createGate({ set, overdue: 'say', granted: ({ id }) => own.has(id) });
   const differences = recorded.flatMap(({ action, verdict, reason }) => {
     const full = gate.explain(action);

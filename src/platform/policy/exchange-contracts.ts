@@ -1,7 +1,7 @@
 /**
- * A rehearsal of two editions of contracts in one fleet, as during an upgrade: a simulated host that speaks the old one and one that
- * speaks the new one are told documents of each other's edition, while messages come twice and late and the hosts crash. Every
- * document has to be taken. Touches nothing real.
+ * Simulates a rolling upgrade to test that changed contracts are compatible. One simulated host has the old versions and another
+ * the new ones. Each receives sample messages of the other version, with duplicates, delays and crashes injected, and must accept
+ * them all. Nothing outside the simulation is touched.
  */
 import { ruleGate } from '../../core/host/index.ts';
 import type { ContractChange } from '../../core/governance/index.ts';
@@ -11,13 +11,14 @@ import { type Contract, makeEnvelope, sampleDocuments } from '../../core/protoco
 import { EPOCH, SimHost, simulate } from '../../runtime/simulation/index.ts';
 
 const REALM = 'exchange';
-const DOCUMENTS_MAX = 40; // of each contract and edition: at every border of its schema
+const DOCUMENTS_MAX = 40; // samples per contract and version, at the boundary values of its schema
 const REFUSED_MAX = 20;
+/** How long faults are injected, in milliseconds of virtual time. */
 const STORM = 60_000;
 
 export interface Exchanged {
   readonly messages: number;
-  /** In words; the first ones. */
+  /** Descriptions of the rejected messages (the first `REFUSED_MAX`) and of any other failure. */
   readonly refused: readonly string[];
 }
 
@@ -64,7 +65,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
   return { messages: told, refused };
 }
 
-/** Takes what it is told. */
+/** An actor that accepts and stores every message of these contracts. */
 function reader(contracts: readonly Contract[]): Room {
   return {
     name: 'reader',

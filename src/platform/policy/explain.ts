@@ -10,7 +10,7 @@ import { policyState, storedSet, openStored } from './state.ts';
 
 export interface PolicyExplanation {
   readonly policy: string;
-  /** False for an earlier set, and for the set in the policy directory. */
+  /** Whether this is the active set. False for an earlier set, and for the not yet activated set in the policy directory. */
   readonly inForce: boolean;
   readonly decisions: readonly {
     readonly name: string;
@@ -23,7 +23,10 @@ export interface PolicyExplanation {
   }[];
 }
 
-/** Finds a recorded request by the decision id shown in a denial: `effect/...@<policy>`. */
+/**
+ * Finds a recorded request by the decision id shown in a denial, `effect/...@<policy>`. Returns it as a test case (`deed`) with
+ * the hash of the set that decided it.
+ */
 export function decidedCase(files: PolicyFiles, decision: string): { readonly deed: PolicyCase; readonly policy: string } | null {
   const [id] = decision.split('@');
   const recorded = files.decisions(Infinity) as readonly RecordedDecision[];
