@@ -1,6 +1,7 @@
-/** The one form in which something expected to go wrong reaches a surface. */
+/** Helpers for `Problem`, the single form in which expected failures reach the CLI, the HTTP API and the other surfaces. */
 import type { Outcome, Problem } from './types.ts';
 
+/** A failed `Outcome`. `what` states the failure, and `next` tells the user what to do. */
 export function refuse(
   kind: Problem['kind'],
   what: string,
@@ -25,7 +26,7 @@ export function failure(kind: Problem['kind'], what: string, next: string, detai
   return new ProblemError({ kind, what, details, next });
 }
 
-/** The value, or throws the problem. */
+/** Returns the outcome's value, or throws its problem as a `ProblemError`. */
 export function unwrap<T>(outcome: Outcome<T>): T {
   if (outcome.ok) return outcome.value;
   throw new ProblemError(outcome.problem);

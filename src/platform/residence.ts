@@ -1,9 +1,9 @@
 /**
- * Where agents live: which of them a host takes messages for, as its own records and the directory say. What a room knows of an
- * agent the rooms hand over by their own messages, between the two steps here.
+ * Moves agents between hosts. It keeps a host's own list of agents consistent with the realm's agent directory, which maps each
+ * agent to its owner and an epoch that grows with each move. Actors transfer an agent's state themselves, between the two steps:
  *
- *   a.release(agent) ──▶ left ──▶ the rooms of a tell those of b ──▶ b.adopt(agent, left)
- *         │ what comes to a is answered `moved`, and kept by its sender            │ and is sent here
+ *   a.release(agent) ──▶ left ──▶ a's actors send the state to b's ──▶ b.adopt(agent, left)
+ *         │ a answers `moved`, and senders keep their messages               │ senders deliver them to b
  */
 import { host as own } from '../core/contracts/index.ts';
 import { checkArgument, is } from '../core/kernel/index.ts';
@@ -23,7 +23,10 @@ export class Residence {
     this.#directory = directory;
   }
 
-  /** Rejects when the agent is somewhere else and `left` does not say that it was let go there, or when it was moved meanwhile. */
+  /**
+   * Makes this host the agent's owner. Rejects if another host owns it and `left` is not that host's release, or if it moves
+   * meanwhile.
+   */
   async adopt(agent: string, left: Left | null): Promise<void> {
     checkArgument('adopt', 'agent', agent, anAgent);
     const { address } = this.#host;
@@ -37,7 +40,7 @@ export class Residence {
       // oxlint-disable-next-line no-await-in-loop -- all of it has to be known before the first message comes
       await this.#host.say(own.AdoptAgent, some);
     }
-    // Before the directory says so: whoever reads it there finds the agent.
+    // Accept the agent before updating the directory, so that a sender that finds this host there is not rejected.
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
     const moved = await new Promise<string | null>((resolve, reject) =>
       this.#directory.place(agent, epoch, address, (error, placed) => {
@@ -50,6 +53,7 @@ export class Residence {
     throw new Error(moved);
   }
 
+  /** Stops accepting the agent's messages, and returns the handled messages that the next owner must deduplicate. */
   async release(agent: string): Promise<Left> {
     checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });
@@ -64,7 +68,7 @@ export class Residence {
     return { agent, epoch: (await this.#find(agent))?.epoch ?? 0, handled };
   }
 
-  /** Lets go of whom others took while this host was not there. To be called before it hears anybody. */
+  /** Releases the agents that other hosts adopted while this one was down. Call it before attaching the host to the bus. */
   async lookBack(): Promise<void> {
     const answer = await this.#ask({ kind: 'agents' });
     for (const agent of answer.kind === 'agents' ? answer.agents : []) {

@@ -16,15 +16,18 @@ export interface Problem {
 /** The result of an operation that can fail for an expected reason: a value or a {@link Problem}. */
 export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: Problem };
 
-/** One step on the way from an observation to its outcome. */
+/** One event in the output of `skein explain`, which traces a subject from its cause to its outcome. */
 export interface ExplanationLine {
-  /** Null for an input, which is in the journal, and for `outcome`: how the task stands, by its record. */
+  /**
+   * The index in the ledger. Null for an input, which comes from the journal, and for the `outcome` line, which comes from the
+   * task's record.
+   */
   readonly entry: number | null;
   readonly at: number;
   readonly incarnation: number;
   readonly commit: number;
   readonly kind: string;
-  /** Who decided or said it. */
+  /** The actor, agent or operator that made the decision or sent the message. */
   readonly who: string;
   readonly what: string;
 }
@@ -32,16 +35,18 @@ export interface ExplanationLine {
 export interface Explanation {
   readonly subject: string;
   readonly lines: readonly ExplanationLine[];
-  /** Steps after the last line shown. */
+  /** The number of further lines that were left out. */
   readonly left: number;
 }
 
-/** noted: its host hands it in when it opens. */
+/** The result of a retry or drop. `handed-in`: redelivered. `noted`: the host is stopped, and redelivers it when it opens. */
 export type DeadLetterDone = 'handed-in' | 'dropped' | 'noted';
 
-/** `to`: null = there would be none any more. */
+/** A limit that was raised. `to` is null if the limit was removed. */
 export interface RaisedLimit {
-  /** `costMax`, `all.tokens`, `each.memory`, `claude.cost`. Money in millionths, memory in bytes. */
+  /**
+   * The limit's name, such as `costMax`, `all.tokens`, `each.memory` or `claude.cost`. Money is in millionths, memory in bytes.
+   */
   readonly what: string;
   readonly from: number;
   readonly to: number | null;

@@ -1,9 +1,12 @@
-/** Keeps the witness in step when a ledger is removed on purpose. */
+/**
+ * Updates the witness when a ledger is deleted on purpose. The witness countersigns ledger checkpoints, and would otherwise
+ * report the ledger as missing.
+ */
 import { existsSync } from 'node:fs';
 import { StoreError } from '../core/ports/store.ts';
 import { WitnessFile } from '../runtime/embedded/store/witness.ts';
 
-/** After a run or a memory was removed on purpose. `path`: of the witness. */
+/** Tells the witness at `path` that the ledger `name`, of a run or a memory, was deleted on purpose. */
 export function forgetLedger(path: string, name: string): void {
   if (!existsSync(path)) return;
   try {
@@ -11,6 +14,6 @@ export function forgetLedger(path: string, name: string): void {
     witness.forget(name, Date.now());
     witness.close();
   } catch (error) {
-    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming it
+    if (!(error instanceof StoreError)) throw error; // `verify --all` will then keep reporting the ledger as missing
   }
 }

@@ -1,4 +1,7 @@
-/** The policy gate of a running host. It follows activations and rollbacks, and runs without the Cedar engine. */
+/**
+ * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It follows
+ * activations and rollbacks, and runs without the Cedar engine.
+ */
 import { CATALOGUE, RELEASED_EDITIONS } from '../../core/contracts/index.ts';
 import {
   contractDocument,
@@ -20,7 +23,7 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import { openSet, somePolicyFiles } from './state.ts';
 
-/** The gate of the active set, which records its decisions; null if no set was ever activated. */
+/** Opens a gate for the active set, which records its decisions. The value is null if no set was ever activated. */
 export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
   checkArgument('openGate', 'files', files, somePolicyFiles);
   const opened = openSet(files);
@@ -81,7 +84,10 @@ class GateInForce implements SelectiveGate {
     this.#gate = this.#under(set);
   }
 
-  /** Refreshes less often than `decide`, so that the hash read right after a decision is the hash of that decision. */
+  /**
+   * The hash of the active set. It refreshes less often than `decide`, so a read right after a decision gives the set that made
+   * it.
+   */
   get policy(): string {
     return this.#current(2 * LOOK_MS).policy;
   }
@@ -94,6 +100,7 @@ class GateInForce implements SelectiveGate {
     return this.#current(LOOK_MS).appliesTo(action);
   }
 
+  /** The gate of the active set. Checks the policy ledger for changes if the last check is at least `age` ms old. */
   #current(age: number): SelectiveGate {
     const now = performance.now();
     if (now - this.#lookedAt < age) return this.#gate;
@@ -110,7 +117,7 @@ class GateInForce implements SelectiveGate {
     return set === null ? this.#unruled() : gateOf(this.#files, set, granted, this.#breached);
   }
 
-  /** Effects are recorded even without a policy, so that the first set can be shadow-tested too. */
+  /** The gate while no set is active. It still records effects, so that the first set can be shadow-tested against them. */
   #unruled(): SelectiveGate {
     const { policy } = this.#ownWork;
     return {
@@ -135,6 +142,8 @@ const UNTRUSTED: SelectiveGate = {
   decide: ({ kind, id }) => ({ verdict: 'deny', id: `${kind}/${id}`, policy: 'untrusted', reason: 'policy-untrusted' }),
 };
 
+/** Whether this is one of Skein's built-in contracts. */
 const isOwn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
 
+/** Whether a built-in contract replaces a version from an earlier release, which needs no new review. */
 const succeeds = (contract: Contract, reviewed: Contract): boolean => isOwn(contract) && RELEASED_EDITIONS.has(reviewed.hash);

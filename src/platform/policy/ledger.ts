@@ -1,6 +1,6 @@
 /**
- * The ledger of policies: one entry for each activation and rollback, in a store of its own beside those of the hosts, so that it is
- * signed, countersigned by the witness and verified as theirs are. Says what was written, not what it means.
+ * Reads and appends to the policy ledger, which has one entry for each activation and rollback. It is a store beside those of the
+ * hosts, so it is signed, countersigned by the witness and verified in the same way. `state.ts` interprets the entries.
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,14 +15,14 @@ import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { readWitness } from '../../runtime/embedded/store/witness.ts';
 import { commitOnce } from '../new-store.ts';
 
-/** What `skein verify` calls it. */
+/** The ledger's name in `skein verify`. */
 export const POLICY_LEDGER = 'policy';
-const HOST = '706f6c696379'; // the word itself
+const HOST = '706f6c696379'; // the host id of the store: "policy" in hexadecimal
 
 export interface PolicyEntry {
   readonly record: ActivationRecord;
   readonly entry: number;
-  /** Hex; what a run names as the activation that it began under. */
+  /** The entry's Merkle leaf hash in hexadecimal. A run records it to identify the activation under which it started. */
   readonly leaf: string;
 }
 
@@ -30,7 +30,7 @@ export function policyStore(home: string): string {
   return join(home, 'hosts', HOST, 'store.db');
 }
 
-/** Another text after every change of the ledger: two looks at the disk, nothing of it is read. */
+/** A string that changes whenever the ledger does. It is cheap: two `stat` calls and no reads. */
 export function policyVersion(home: string): string {
   const path = policyStore(home);
   return [path, `${path}-wal`]
@@ -39,7 +39,7 @@ export function policyVersion(home: string): string {
     .join();
 }
 
-/** All of them, oldest first. Throws `StoreError` when the ledger is not what was signed. */
+/** Returns all entries, oldest first. Throws `StoreError` if the ledger fails verification. */
 export function readPolicyLedger(home: string): readonly PolicyEntry[] {
   const [path, witness] = [policyStore(home), witnessOf(home)];
   if (!existsSync(path)) {
@@ -54,7 +54,10 @@ export function readPolicyLedger(home: string): readonly PolicyEntry[] {
   });
 }
 
-/** Durable when it answers. False: another change came first, and this one was not written. */
+/**
+ * Durably appends a record if the ledger still has `after` entries. Returns false, and writes nothing, if another change came
+ * first.
+ */
 export function appendPolicy(home: string, record: ActivationRecord, after: number): Promise<boolean> {
   const witness = { path: witnessOf(home), name: POLICY_LEDGER };
   const options: SqliteStoreOptions = { path: policyStore(home), realm: POLICY_LEDGER, host: HOST, witness };

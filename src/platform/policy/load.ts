@@ -93,7 +93,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   return { ok: true, value };
 }
 
-/** On a `permit` the annotation would have no effect, and the request would pass without approval. */
+/** Reports `@approval` on a `permit`, where it would have no effect and the request would pass without approval. */
 function misplacedApprovals(policies: readonly CedarPolicy[]): readonly string[] {
   return policies.flatMap(({ id, json }) => {
     const { effect, annotations = {} } = json as { readonly effect: string; readonly annotations?: object };
@@ -106,7 +106,7 @@ const DAY_MS = 86_400_000;
 function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
   const { name, owner, lastReview } = pack;
   const day = (at: number): string => new Date(at).toISOString().slice(0, 10);
-  // East of Greenwich it may be tomorrow already.
+  // Allow one day of slack for time zones that are ahead of UTC.
   if (lastReview > now + DAY_MS)
     return [`${name}: last_review ${day(lastReview)} is in the future: set it to the date of the last review`];
   if (now < reviewDue(pack)) return [];

@@ -1,6 +1,7 @@
 /**
- * A policy that a program brings with it. It needs no reviewers because it can only forbid or require approval. It is validated
- * against a schema made from the program's contracts, so that a rule that could never match is an error.
+ * Loads a restriction: a Cedar policy that a program supplies in its own code. It needs no reviewers because it can only forbid
+ * or require approval. It is validated against a schema made from the program's contracts, so a rule that could never match is an
+ * error.
  */
 import { readFileSync } from 'node:fs';
 import { createGate, makePolicySet, type PolicyGate } from '../../core/governance/index.ts';
@@ -11,14 +12,14 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import { type CedarRecord, type CedarType, cedarTypeOf } from './contract-schema.ts';
 
-/** Everything that the policy can name. */
+/** The messages, senders, receivers and handlers that the policy can refer to. */
 export interface Vocabulary {
   readonly messages: readonly {
     readonly contract: Contract;
     readonly senders: readonly string[];
     readonly receivers: readonly string[];
   }[];
-  /** The start of each agent's handler. */
+  /** For each agent, the activity that starts its handler and the contracts that it accepts. */
   readonly handlers: readonly { readonly activity: string; readonly agent: string; readonly inputs: readonly Contract[] }[];
 }
 
@@ -34,7 +35,10 @@ interface Scope {
   readonly entity?: { readonly id: string };
 }
 
-/** `source`: Cedar text, a path that ends in `.cedar`, or a file URL. `owner` names the program in errors. */
+/**
+ * Compiles the policy into a gate. `source` is Cedar text, a path that ends in `.cedar`, or a file URL. `owner` names the program
+ * in errors.
+ */
 export function loadRestriction(owner: string, source: string | URL, vocabulary: Vocabulary): Outcome<PolicyGate> {
   const isFile = typeof source !== 'string' || /^[^\n;]*\.cedar$/.test(source);
   let text: string;
@@ -90,7 +94,10 @@ function schemaOf({ messages, handlers }: Vocabulary): object {
   return { '': { entityTypes: { Agent: {}, Resource: {} }, actions: Object.fromEntries(actions) } };
 }
 
-/** What the validator cannot see: a permit, a misspelled name or annotation, and a sender or receiver that the message never has. */
+/**
+ * Finds the mistakes that Cedar's validator misses: a permit, a misspelled name or annotation, and an impossible sender or
+ * receiver.
+ */
 function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary): readonly string[] {
   const { effect, annotations = {}, principal, action, resource } = json as PolicyJson;
   if (effect !== 'forbid') return ['this policy can only restrict: write forbid, with @approval("why") to require approval'];

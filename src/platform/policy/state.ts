@@ -62,7 +62,10 @@ function untrusted(problem: string): Outcome<never> {
   return refuse('policy', 'the policy ledger cannot be trusted', [problem], next);
 }
 
-/** The active set as a run records it in its ledger; null if none is active or the policy ledger cannot be trusted. */
+/**
+ * Identifies the active set and its activation, for a run's ledger. Returns null if none is active or the policy ledger cannot be
+ * trusted.
+ */
 export function policyOnRecord(repository: string): { readonly set: string; readonly activation: string } | null {
   const state = policyState(policyFiles(repository));
   const last = state.ok ? state.value.changes.at(-1) : undefined;
@@ -103,7 +106,7 @@ export function storedSet(files: PolicyFiles, hash: string): PolicySetInput | nu
   return policySetHash(input) === hash ? input : null;
 }
 
-/** A stored set, compiled again. Needs no Cedar engine. */
+/** Recompiles a stored set, without the Cedar engine. Returns null if the set is missing or invalid. */
 export function openStored(files: PolicyFiles, hash: string): PolicySet | null {
   const stored = storedSet(files, hash);
   const made = stored === null ? null : makePolicySet(stored);

@@ -36,7 +36,7 @@ export async function startTraceExport(resource: Attributes, warn: Warn): Promis
   };
 }
 
-/** Throws for settings under which the exporter would send elsewhere, or in a protocol that was not asked for. */
+/** Whether the variables request an export. Throws if they name an exporter, a protocol or an endpoint that is not supported. */
 function isAskedFor(): boolean {
   const exporters = variable('TRACES_EXPORTER')
     ?.toLowerCase()
@@ -114,12 +114,14 @@ function countOf(name: string, fallback: number, warn: Warn): number {
   return fallback;
 }
 
-/** The SDK reads `process.env` too. An empty variable counts as unset. */
+/** Reads `OTEL_<name>` from `process.env`, as the SDK does. An empty variable counts as unset. */
 function variable(name: string): string | undefined {
   return process.env[`OTEL_${name}`]?.trim() || undefined;
 }
 
-/** A provider rejects with a list, and a refused connection may have a code but no message. */
+/**
+ * Describes an export error. A provider rejects with a list of errors, and a refused connection may have a code but no message.
+ */
 function describe(thrown: unknown): string {
   const error: unknown = Array.isArray(thrown) ? thrown[0] : thrown;
   const { message, code } = Object(error) as { readonly message?: string; readonly code?: string | number };

@@ -7,7 +7,7 @@ import type * as Otel from '@opentelemetry/api';
 import { messageOf } from '../../core/kernel/index.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 
-/** Where every 1.x copy of the API keeps what is registered. Looking there needs no import. */
+/** The global under which every 1.x copy of the API registers its provider. Reading it needs no import. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1');
 const KINDS = { internal: 0, producer: 3, consumer: 4 } as const;
 const STATUS_CHARS_MAX = 1_000;
@@ -47,7 +47,10 @@ export function activeTrace(): TraceContext {
   return span === undefined ? NO_TRACE : contextOf(span);
 }
 
-/** Null without a provider. The active span is never the parent: a host runs work in the asynchronous context of unrelated callers. */
+/**
+ * Starts a span under `parent`, or returns null if there is no provider. The active span is never used as the parent, because a
+ * host runs work in the asynchronous context of unrelated callers.
+ */
 export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceContext, startTime?: number): Span | null {
   const loaded = load();
   if (loaded === null) return null;
@@ -75,7 +78,7 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
   }
 }
 
-/** Exports the spans that the provider still holds, if it is one that can. */
+/** Flushes the provider's buffered spans, if it supports that. */
 export async function flushSpans(): Promise<void> {
   const provider = load()?.api.trace.getTracerProvider() as { getDelegate?(): { forceFlush?(): Promise<void> } } | undefined;
   await provider?.getDelegate?.().forceFlush?.();
@@ -87,7 +90,7 @@ export function failWith(span: Span, thrown: unknown): void {
   try {
     if (thrown instanceof Error) type = thrown.constructor.name;
   } catch {
-    // A revoked proxy has no type.
+    // `instanceof` throws for a revoked proxy. Keep the fallback type.
   }
   span.fail(type, messageOf(thrown));
 }

@@ -24,9 +24,12 @@ export interface SearchProblem<S, A> {
   readonly isGoal: (state: S) => boolean;
   /** The moves from a state, which it must not change. */
   readonly next: (state: S) => Iterable<Move<S, A>>;
-  /** The least remaining cost, or `Infinity` for a dead end. If it overestimates, the plan may not be the cheapest. Default: 0. */
+  /**
+   * A lower bound on the remaining cost, or `Infinity` for a dead end. If it overestimates, the plan may not be the cheapest.
+   * Default: 0.
+   */
   readonly heuristic?: (state: S) => number;
-  /** The same for equal states. Default: the state's canonical JSON. */
+  /** Identifies a state: equal states must have the same key. Default: the state's canonical JSON. */
   readonly key?: (state: S) => string | number;
   /** The search ends once it has generated more states than this, up to 5,000,000. Default: 100,000. */
   readonly maxStates?: number;

@@ -14,7 +14,9 @@ export interface Choice<A extends string = string> {
 
 export const someArms: OptionRule = is.required(distinctNames(ARMS_MAX));
 
-/** Entries of other arms are ignored and kept, so arms can be added and removed between deployments. */
+/**
+ * A validation rule for a bandit's state. Entries of unknown arms are ignored and kept, so arms can change between deployments.
+ */
 export function aStateOf(arms: readonly string[], entry: OptionRule): OptionRule {
   return (state, name) => {
     let problem = is.object(state, name);
@@ -27,7 +29,7 @@ export function entryOf<T>(state: Readonly<Record<string, T>>, arm: string, init
   return (getField(state, arm) as T | undefined) ?? initial;
 }
 
-/** Among equal scores, `pick` gets their number and returns an index. */
+/** Chooses the arm with the highest score. To break a tie, `pick` receives the number of tied arms and returns an index. */
 export function choiceOf<A extends string>(
   arms: readonly A[],
   scores: readonly number[],

@@ -1,7 +1,7 @@
 /** The landmark-cut heuristic (Helmert and Domshlak, 2009): a lower bound on the cost of a plan, from the problem without deletes. */
 import { Heap } from './heap.ts';
 
-/** Facts are numbers from 0, each at most once in a list. */
+/** An action without its delete effects. Facts are numbered from 0, and appear at most once in a list. */
 export interface RelaxedAction {
   readonly requires: readonly number[];
   readonly adds: readonly number[];
@@ -39,7 +39,7 @@ export class LandmarkCut {
     }
   }
 
-  /** `Infinity` if the goal cannot be reached even without deletes. */
+  /** A lower bound on the cost from `state` to the goal, or `Infinity` if the goal is unreachable even without deletes. */
   estimate(state: readonly number[]): number {
     const start = [this.#always, ...state];
     const costs = (this.#costs = this.#actions.map(({ cost }) => cost));
@@ -53,7 +53,7 @@ export class LandmarkCut {
     }
   }
 
-  /** h-max of the goal. Also sets the supporters. */
+  /** Computes the h-max cost of the goal, and sets each action's supporter (its most expensive precondition). */
   #maxCost(start: readonly number[]): number {
     const reached = new Float64Array(this.#users.length).fill(Infinity);
     const missing = this.#actions.map(({ requires }) => requires.length);
@@ -74,7 +74,7 @@ export class LandmarkCut {
     return reached[this.#goal]!;
   }
 
-  /** The facts from which free actions lead to the goal. */
+  /** The goal zone: the facts from which zero-cost actions lead to the goal. */
   #goalZone(): ReadonlySet<number> {
     const zone = new Set([this.#goal]);
     for (const fact of zone)
@@ -83,7 +83,7 @@ export class LandmarkCut {
     return zone;
   }
 
-  /** The actions that enter the zone. Every plan has one of them. */
+  /** The cut: the actions that enter the goal zone. Every plan contains at least one of them. */
   #cut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];
     const before = new Set(start);

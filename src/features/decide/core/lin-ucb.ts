@@ -92,7 +92,7 @@ function aModel(features: number): OptionRule {
   return is.shape<Model>({ factor: is.required(aFactor), b: is.required(aVector(features, aFinite)) });
 }
 
-/** θᵀx + α √(xᵀA⁻¹x), where θᵀx = (L⁻¹b)·(L⁻¹x). */
+/** The arm's upper confidence bound, θᵀx + α √(xᵀA⁻¹x), where θᵀx = (L⁻¹b)·(L⁻¹x). */
 function upperBound({ factor, b }: Model, context: readonly number[], alpha: number): number {
   const x = solve(factor, context);
   return dot(solve(factor, b), x) + alpha * Math.sqrt(dot(x, x));
@@ -108,7 +108,7 @@ function dot(shorter: readonly number[], other: readonly number[]): number {
   return shorter.reduce((sum, one, i) => sum + one * other[i]!, 0);
 }
 
-/** The factor of L Lᵀ + x xᵀ. */
+/** Returns the Cholesky factor of L Lᵀ + x xᵀ, computed with Givens rotations. */
 function rankOneUpdate(factor: Model['factor'], context: readonly number[]): number[][] {
   const [rows, x] = [factor.map((row) => [...row]), [...context]];
   for (const [k, pivot] of rows.entries()) {

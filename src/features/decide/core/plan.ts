@@ -25,7 +25,7 @@ export interface PlanProblem {
   readonly start: readonly string[];
   /** The facts that must hold at the end. */
   readonly goal: readonly string[];
-  /** What can be done. */
+  /** The available actions. */
   readonly actions: readonly PlanAction[];
   /** `landmark-cut` (default) visits fewer states, and `none` spends less time on each. Both find a cheapest plan. */
   readonly heuristic?: 'landmark-cut' | 'none';
@@ -51,7 +51,7 @@ export function plan(problem: PlanProblem): PlanResult {
     heuristic: is.oneOf('landmark-cut', 'none'),
     maxStates: aStateLimit,
   });
-  // Facts that nothing tests would only multiply the states.
+  // Keep only the facts that the goal or a precondition tests. Others would only multiply the states.
   const tested = [...problem.goal, ...problem.actions.flatMap(({ requires = [], forbids = [] }) => [...requires, ...forbids])];
   const numbers = new Map([...new Set(tested)].map((fact, index) => [fact, index]));
   const numbered = (facts: readonly string[] = []): number[] => sorted(facts.flatMap((fact) => numbers.get(fact) ?? []));

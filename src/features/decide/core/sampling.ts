@@ -1,7 +1,7 @@
 /** Samples from the posteriors of Thompson sampling, with arithmetic that gives the same bits on every engine. */
 import { naturalLog, type Random } from '../../../core/kernel/index.ts';
 
-/** Both shapes are at least 1. */
+/** Samples Beta(a, b). Both shape parameters must be at least 1. */
 export function sampleBeta(random: Random, a: number, b: number): number {
   const x = sampleGamma(random, a);
   return x / (x + sampleGamma(random, b));

@@ -17,7 +17,7 @@ export interface SizerOptions {
   readonly halfLife?: number;
 }
 
-/** What applies to one decision. */
+/** The capital and the limits for one call of `Sizer.size`. */
 export interface SizeLimits {
   /** The amount that the Kelly fraction is a share of. Default: 1. */
   readonly capital?: number;
@@ -95,7 +95,7 @@ function kellyFraction({ mean, squares, weight }: Moments): number {
   return mean / (squares / weight);
 }
 
-/** Returns without variance give an infinite fraction, or NaN if their mean is 0. */
+/** Makes a size finite. Returns with zero variance give an infinite Kelly fraction, or NaN if their mean is 0. */
 function finite(size: number): number {
   return Number.isNaN(size) ? 0 : Math.min(Number.MAX_VALUE, Math.max(-Number.MAX_VALUE, size)) + 0;
 }

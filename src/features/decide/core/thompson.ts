@@ -77,7 +77,10 @@ function bernoulliScores(arms: readonly Moments[], random: Random): number[] {
   return arms.map(({ count, mean }) => sampleBeta(random, 1 + count * mean, 1 + count * (1 - mean)));
 }
 
-/** The variance of all rewards counts as one more observation of each arm, so that one whose first rewards were equal is tried again. */
+/**
+ * Samples a mean for each arm. The variance of all rewards counts as one more observation of each arm, so an arm whose first
+ * rewards were equal is still explored.
+ */
 function gaussianScores(arms: readonly Moments[], random: Random): number[] {
   if (arms.some(({ count }) => count < GAUSSIAN_SAMPLES_MIN))
     return arms.map(({ count, mean }) => (count < GAUSSIAN_SAMPLES_MIN ? Number.MAX_VALUE : mean));

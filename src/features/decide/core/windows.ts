@@ -121,6 +121,7 @@ function isSequence<E>(rule: AggregateRule<E> | SequenceRule<E>): rule is Sequen
   return (rule as Partial<SequenceRule<E>> | null)?.sequence !== undefined;
 }
 
+/** Adds an event to the window of an aggregate rule, and evaluates the rule. */
 function slide<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E, atMs: number, now: number): Outcome {
   const { aggregate, withinMs = Infinity, last = Infinity, minEvents = 0, above = Infinity, below = -Infinity } = rule;
   let events = recent;
@@ -139,7 +140,10 @@ function slide<E>(name: string, rule: AggregateRule<E>, recent: Events, event: E
   return { events, value, holds: value !== null && (value > above || value < below) };
 }
 
-/** A partial match is its start and its number of steps. Of those with equal steps only the latest is kept, since it expires last. */
+/**
+ * Advances a sequence rule by one event. A partial match is a pair of its start time and its number of matched steps. Of matches
+ * with equally many steps only the latest is kept, since it expires last.
+ */
 function advance<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): Outcome {
   const starts = new Map(partial.map(([start, steps]) => [steps!, start!]));
   if (now - atMs < rule.withinMs)
