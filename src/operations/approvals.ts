@@ -15,7 +15,7 @@ export function isApprovalId(word: string): boolean {
   return /^approval\/[0-9a-f]+$/.test(word);
 }
 
-/** The requests with these ids, or without ids all that are undecided. `withData` loads the large ones too. */
+/** Finds the approval requests with these ids, or all undecided ones if `ids` is empty. `withData` also loads large payloads. */
 export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
   const other = ids.find((word) => !isApprovalId(word));
   if (other !== undefined)
@@ -26,7 +26,7 @@ export async function findApprovals(deployment: Deployment, ids: readonly string
   return filterApprovals(stored, isWanted);
 }
 
-/** Only the undecided requests that `isWanted` picks. */
+/** Keeps only the undecided requests that `isWanted` selects. */
 export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) => boolean): StoredApprovals {
   const flows = stored.flows.map((flow) => ({
     ...flow,

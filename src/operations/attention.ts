@@ -1,4 +1,7 @@
-/** What needs a person's attention about hosts, nodes and partitions, for `skein status` and the inbox. */
+/**
+ * Builds the list of problems that need an operator's attention, for `skein status` and the inbox: halts, pending approvals, dead
+ * letters, exhausted budgets, and unhealthy hosts, nodes and partitions.
+ */
 import type { FlowReading } from '../features/flow/index.ts';
 import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
 import { endOf, haltWords } from './halt-text.ts';
@@ -24,7 +27,7 @@ export interface Attention {
   readonly next: string;
 }
 
-/** What does not work, and the alerts that fire. */
+/** The health of a deployment: its problems, its firing alerts, and the stores that cannot be read. */
 export interface Health {
   readonly attention: readonly Attention[];
   readonly alerts: readonly { readonly subject: string; readonly rule: string; readonly detail: string }[];
@@ -38,7 +41,7 @@ export function stateOfHost({ pid, wasKilled }: StoredHost, health: HostHealth |
   return health === null ? 'unresponsive' : health.failure === null ? 'running' : 'failed';
 }
 
-/** About its state, without its alerts. */
+/** The problem with a host's state, if any. Alerts are reported separately. */
 export function attentionOfHost(host: StoredHost, health: HostHealth | null): Attention[] {
   const [kind, subject] = [stateOfHost(host, health), host.label];
   if (kind === 'failed') return [{ kind, subject, what: health!.failure!, next: 'remove the cause, then restart its program' }];
@@ -52,11 +55,11 @@ export interface NodeHealth {
   readonly answered: boolean;
   /** Why it did not answer, or why it is not ready or is degraded. */
   readonly problems: readonly string[];
-  /** Those that hold in its home only. */
+  /** The halts that apply only in this node's state directory. */
   readonly localHalts: readonly HaltRow[];
 }
 
-/** From a node's answer to the command `health`. */
+/** Parses a node's answer to the command `health`. */
 export function healthOfNode(answer: { readonly ok: boolean; readonly [field: string]: unknown }): NodeHealth {
   return answer.ok
     ? { answered: true, problems: answer['reasons'] as string[], localHalts: answer['halts'] as HaltRow[] }
@@ -110,7 +113,7 @@ export function attentionOfFlow({ name, status }: FlowReading): readonly Attenti
       const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${counted(waiting, 'message')} waiting: ${breaker.error}`;
       found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
     }
-    // Steps that wait for running ones to release their reservations need nobody.
+    // Steps that only wait for running steps to release their reservations need no attention.
     const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
     if (awaitingBudget > 0 && isStuck) {
       const what = `${counted(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;

@@ -1,4 +1,4 @@
-/** Several model servers behind one address: the room that decides, and the connections. */
+/** `openModels`: starts a proxy for several model servers by connecting the deterministic router to the HTTP layer. */
 import type { inference } from './contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
@@ -47,10 +47,11 @@ export interface ModelServers {
   close(): Promise<void>;
 }
 
-// Of each server: four million tokens, more than nearly all hold. On recorded traffic too many cost nothing, and too few up to a third.
+// The assumed prompt cache of each server: four million tokens, more than almost any has. On recorded traffic an overestimate
+// costs nothing, and an underestimate costs up to a third.
 const CACHE_BLOCKS = 32_768;
-const LOOK_MS = 5_000; // three such silences, and a server is given up
-const WAITING_MAX = 1_024; // more than all agents of one machine
+const LOOK_MS = 5_000; // a server that fails three checks in a row is marked down
+const WAITING_MAX = 1_024; // more than the agents of one machine can send at once
 
 const aServer = is.rule('an http or https URL', (value) => {
   const text = value instanceof URL ? value.href : value;

@@ -14,7 +14,7 @@ export const SIMULATION: {
   readonly hostsMax: number;
   readonly agentsMax: number;
   readonly checkers: Readonly<Record<string, string>>;
-  /** How many incidents its seed draws. */
+  /** The number of faults that the request's seed injects. */
   readonly incidents: (request: FleetRequest) => number;
 } = {
   faultClasses: FAULT_CLASSES,

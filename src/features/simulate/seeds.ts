@@ -1,6 +1,7 @@
 /**
- * The small fleet for a surface: seeds run one after another on virtual time, and the first that fails is made smaller. Nothing real
- * is touched: no process, no network, no clock; of files only the program's own are read, to name the build.
+ * Runs one seed of the simulated fleet (the `spine` scenario) in virtual time for `skein simulate`, and shrinks a failing seed to
+ * a smaller reproduction. It uses no processes, network or real clock, and reads only Skein's own source files, to identify the
+ * build.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { type SimulationResult, spine } from '../../runtime/simulation/index.ts'
 export type FleetRequest = spine.FleetRequest;
 export type FleetOptions = spine.FleetOptions;
 export type FaultClass = spine.FaultClass;
+/** Bugs that a test plants on purpose, to show that the checkers find them. */
 export type FleetPlant = spine.FleetPlant;
 
 export interface SimulatedSeed {
@@ -20,15 +22,15 @@ export interface SimulatedSeed {
 }
 
 export interface SimulatedFailure {
-  /** The command that shows it, as small as it could be made. */
+  /** The command that reproduces the failure with the smallest configuration found. */
   readonly command: string;
   readonly options: FleetOptions;
   readonly result: SimulationResult;
-  /** Runs that making it smaller took. */
+  /** The number of simulations that shrinking took. */
   readonly runs: number;
 }
 
-/** The modules whose code a hash depends on. */
+/** The modules whose code determines the result of a simulation. */
 const DECIDING = [
   'core/kernel',
   'core/structures',
@@ -39,7 +41,10 @@ const DECIDING = [
   'runtime/simulation',
 ];
 
-/** 12 digits for the code that a run consists of: where they are the same, a seed is the same run. A version has many builds. */
+/**
+ * A 12-digit hash of the simulated code. Builds with the same hash give the same run for a seed, which a version number cannot
+ * promise.
+ */
 export function simulatedCode(): string {
   const hash = createHash('sha256');
   for (const room of DECIDING) {
@@ -50,7 +55,7 @@ export function simulatedCode(): string {
   return hash.digest('hex').slice(0, 12);
 }
 
-/** The primitives of this machine, for the seeds that run the real codec; without them a stand-in signs. Needs no WebAssembly. */
+/** Real cryptography for the seeds that run the real codec; without it a stand-in signs. It needs no WebAssembly. */
 export async function simulationCrypto(): Promise<Crypto> {
   return (await openCrypto(['hash-wasm'])).crypto;
 }

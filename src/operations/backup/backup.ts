@@ -1,7 +1,7 @@
 /**
- * Everything that is somebody's work or proof in a repository as one file, while hosts are at work: each ledger as of one moment, at a
- * size that the file states, then the branches with all that they reach. Private keys are in it only when somebody gave a passphrase to
- * seal them. Reads what is there, writes the file, and nothing else.
+ * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep running. Each ledger is a
+ * consistent snapshot whose length the manifest records, and the refs are bundled afterwards. Private keys are included only if a
+ * passphrase is given to encrypt them. The existing state is only read.
  */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -33,21 +33,21 @@ import { judged, storesOf } from '../ledger/verify-all.ts';
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';
 const SEALING = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
-const TRIES_MAX = 3; // runs are dropped now and then, when another one starts
+const TRIES_MAX = 3; // an attempt can fail because a starting run deletes old ones
 
-/** What the manifest says of all files together. */
+/** The manifest's description of the backup as a whole. */
 export interface BackupSays {
   readonly schema: 'skein.backup.v1';
   readonly skein: string;
   readonly at: string;
-  /** Where it was. */
+  /** The path of the repository that was backed up. */
   readonly repository: string;
   readonly ledgers: readonly Pick<FleetLedgers['ledgers'][number], 'name' | 'sound' | 'entries' | 'finding'>[];
-  /** Of the runtime, as they belong to these ledgers. */
+  /** Skein's git refs, at the commits that match these ledgers. */
   readonly refs: Readonly<Record<string, string>>;
-  /** What the passphrase of its keys is salted with; null: there are none in it. */
+  /** The salt for the passphrase that encrypts the keys, or null if the backup has no keys. */
   readonly keys: string | null;
-  /** What is not in it, and why. */
+  /** The files that were left out, and why. */
   readonly left: readonly { readonly path: string; readonly why: string }[];
 }
 
@@ -61,7 +61,7 @@ export interface BackupOptions {
   readonly file: string;
   /** The state directory. Default: `.skein` in the repository. */
   readonly home?: string;
-  /** Seals the private keys, which are left out without it. */
+  /** Encrypts the private keys. Without it, they are left out. */
   readonly passphrase: string | null;
   readonly version: string;
   readonly onStep: (what: string, done: number, of: number) => void;
@@ -103,7 +103,7 @@ export async function backUp(repository: string, options: BackupOptions): Promis
   }
 }
 
-/** Of processes that were killed while they wrote one. */
+/** Removes the staging directories of backups whose processes were killed. */
 function clearStagings(home: string): void {
   for (const name of readdirSync(home)) {
     const pid = Number(/^backup-(\d+)$/.exec(name)?.[1] ?? 0);
@@ -115,21 +115,21 @@ type Step = Found | { readonly path: string; readonly kind: 'blobs' | 'bundle' |
 
 class Backup {
   readonly #places: Places;
-  /** One part after the other lies here as it will lie after a restore, beside the witness. */
+  /** A staging directory with the layout of a restored state directory. Each database is copied and verified here in turn. */
   readonly #staged: Places;
   readonly #repository: string;
   readonly #hasGit: boolean;
   readonly #options: BackupOptions;
   readonly #ledgers: BackupSays['ledgers'][number][] = [];
   readonly #left: BackupSays['left'][number][] = [];
-  /** Of runs that are at work: their branch may be ahead of the ledger by the time it is read. */
+  /** The branch tips that the ledgers of live runs record. The actual branch may have advanced by the time it is read. */
   readonly #tips = new Map<string, string>();
-  /** Stores that were copied before their turn, as `#from` answered. */
+  /** The result of `#from` for each store that was copied early, before its blobs. */
   readonly #ahead = new Map<string, string | Uint8Array | null>();
-  /** Files of data keys before any store was copied. Each comes after its store, and opens that copy if it is still the same. */
+  /** The encryption key files as they were before any store was copied. If one changes, it may not decrypt its store's copy. */
   readonly #sealing = new Map<string, Buffer>();
   #witnessed: readonly string[] = [];
-  /** Two parts that belong together are of different times. */
+  /** Whether two related parts were copied at inconsistent times. */
   #isTorn = false;
   #refs: Map<string, string> = new Map();
 
@@ -141,12 +141,12 @@ class Backup {
     this.#options = options;
   }
 
-  /** Null: its parts do not fit, for what happened meanwhile. */
+  /** Writes the archive. Returns null if concurrent changes made its parts inconsistent. */
   async write(): Promise<BackupReport | null> {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
     const found = partsIn(home);
-    // First: a witness that has seen more than a ledger holds would say that its end was cut.
+    // Copy the witness (which countersigns ledger sizes) first. If it were newer than a ledger, that ledger would look truncated.
     if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
     const { stores } = storesOf(
       this.#places,
@@ -201,7 +201,9 @@ class Backup {
     }
   }
 
-  /** Listed when their store is copied, which comes later in the file: its records name what was there by then. */
+  /**
+   * Adds a store's blobs. The store sorts later in the archive but is copied first, so that all blobs it refers to are listed.
+   */
   async #addBlobs(
     archive: ArchiveWriter,
     directory: string,
@@ -218,7 +220,7 @@ class Backup {
       if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
   }
 
-  /** Where to read a part; null: it is not in the backup. */
+  /** Returns the path or the bytes to archive for a part, or null to leave it out. */
   async #from(
     path: string,
     kind: Found['kind'] | 'bundle',
@@ -228,7 +230,7 @@ class Backup {
     if (kind === 'bundle') return this.#bundle();
     if (kind === null) return this.#leave(path, 'not a file that Skein manages');
     const there = join(this.#places.home, path);
-    if (!existsSync(there)) return null; // of a run that was dropped
+    if (!existsSync(there)) return null; // its run was deleted in the meantime
     if (kind === 'store') return this.#store(path, names.get(there));
     if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(there);
     const keys = this.#sealing.get(path);
@@ -236,7 +238,7 @@ class Backup {
     return kind === 'database' ? this.#copied(path) : (keys ?? there);
   }
 
-  /** Whether it is torn, or a run was dropped since its witness was copied, which would miss it. */
+  /** Whether the parts are inconsistent, or the copied witness lists a run that was deleted before its ledger was copied. */
   #isIncomplete(): boolean {
     const kept = new Set(this.#ledgers.map(({ name }) => name));
     const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
@@ -272,9 +274,9 @@ class Backup {
   #store(path: string, name: string | undefined): string | null {
     const staged = this.#copied(path);
     if (staged === null) return null;
-    // A restore finds each ledger by its name. There is none where a host never finished opening its store.
+    // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
     if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
-    // A run or a fleet is verified together with its blobs, which are not staged: they never change.
+    // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of staging them.
     if (/^(?:run|host\/flow)\//.test(name))
       symlinkSync(join(this.#places.home, blobsBeside(path)), join(dirname(staged), 'blobs'));
     const { sound, entries, finding } = judged(this.#staged, name, staged);
@@ -299,7 +301,7 @@ class Backup {
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
     const io = { exec: direct };
     this.#refs = await bundleRefs(io, this.#repository, to);
-    // Working trees share their refs, and each has runs of its own.
+    // Working trees share their refs, so leave out the refs of other trees' runs.
     const others = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
       .map((top) => placesOf(top));
@@ -311,11 +313,11 @@ class Backup {
   }
 }
 
-/** Of a store or of a blob; all meshes share theirs. */
+/** The blob directory that belongs to the path of a store or a blob. All meshes share one. */
 const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
-/** A shard deletes a payload when its request has ended. */
+/** Reads a file, or returns null if it has been deleted. A shard deletes a payload when its request has ended. */
 function readUnlessGone(file: string): Uint8Array | null {
   try {
     return readFileSync(file);
@@ -325,6 +327,7 @@ function readUnlessGone(file: string): Uint8Array | null {
   }
 }
 
+/** Encrypts the private key files with the passphrase. The result starts with its 12-byte nonce. */
 function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {
   const keys = Object.fromEntries(secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]));
   const nonce = randomBytes(12);

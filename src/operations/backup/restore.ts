@@ -1,8 +1,10 @@
 /**
- * A backup back in its place, all of it or nothing. Everything is unpacked beside `.skein` and verified there; one ref that is written
- * (outside git, one file) then decides that it counts, and whoever opens the repository next finishes what was cut short after it. What is restored goes on
- * under incarnations that the original never reaches, and with keys of its own unless it takes the place of the original
- * (design/decisions/130-restored-homes.md).
+ * `skein restore`: restores a backup atomically. The archive is unpacked and verified in a staging directory beside `.skein`. The
+ * commit point is one git ref (outside git, one file) that holds the plan. If the process dies after that, the next command
+ * completes the restore.
+ *
+ * Restored hosts continue under incarnation numbers that the original never reaches. They get new keys unless the original's keys
+ * are restored too (design/decisions/130-restored-homes.md).
  */
 import {
   appendFileSync,
@@ -59,41 +61,41 @@ import { type Lock, lockFile } from '../../runtime/embedded/file-lock.ts';
 const LOCK = 'restoring.db';
 const PLAN = 'restoring.plan';
 const NEWER = 'use a newer Skein';
-const FINISHED_MS = 10_000; // a few calls of git, on a slow disk
+const FINISHED_MS = 10_000; // the wait for another process to finish a restore: a few git calls on a slow disk
 
 export interface RestoreOptions {
   readonly file: string;
   /** The state directory. Default: `.skein` in the repository. */
   readonly home?: string;
-  /** Takes the place of what is here, which is kept beside it. */
+  /** Replaces the existing state, which is moved aside and kept. */
   readonly replace: boolean;
-  /** Opens the keys in the backup: this place is the original from now on. */
+  /** Decrypts and restores the backup's keys, so that this copy takes over the original's identity. */
   readonly passphrase: string | null;
   readonly onStep: (what: string, done: number, of: number) => void;
 }
 
 export interface RestoreReport extends Pick<BackupSays, 'at' | 'repository' | 'ledgers' | 'left'> {
   readonly keys: 'taken over' | 'new';
-  /** Where what was here is now; null: there was nothing. */
+  /** Where the previous state was moved, or null if there was none. */
   readonly before: string | null;
-  /** What the repeated erasures of users did not reach. Each fleet tries again when it starts. */
+  /** What could not be erased again for users who were erased after the backup. Each fleet retries when it starts. */
   readonly unerased?: readonly string[];
 }
 
-/** What is left to do once a restore counts. */
+/** The steps that remain after the commit point. */
 interface Plan {
-  /** Working trees of one repository share its refs. */
+  /** The working tree that this plan is for. The trees of one repository share its refs. */
   readonly top: string;
-  /** Of what lies beside `.skein`, so that nothing else is taken for it. */
+  /** Identifies the staging directory, so that the plan is never applied to another one. */
   readonly id: string;
   readonly refs: Readonly<Record<string, string>>;
-  /** Where what is here is kept; null: there is nothing that anybody would miss. */
+  /** Where to move the existing state, or null if it has nothing worth keeping. */
   readonly before: string | null;
 }
 
 const io: GitIo = { exec: direct };
 
-/** Says no from wherever it is found. */
+/** Carries a failed outcome out of nested calls. */
 class Refused extends Error {
   readonly outcome: ReturnType<typeof refuse>;
 
@@ -120,7 +122,7 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     checkPlace(site, options.replace);
     lock = begin(beside, archive);
     const id = await new Restore(site, beside, archive, says, options).prepare().catch(doubted);
-    checkPlace(site, options.replace); // that may have taken minutes
+    checkPlace(site, options.replace); // checked again, because preparing may have taken minutes
     const before = keptAt(site);
     await notePlan(site, { top, id, refs, before });
     counts = true;
@@ -145,7 +147,7 @@ export async function restore(directory: string, options: RestoreOptions): Promi
   }
 }
 
-/** A file that somebody made up may hold anything, and whoever reads it may stumble. */
+/** Reports an unexpected error as a damaged archive, because a crafted file can make any reader fail. */
 function doubted(error: Error): never {
   const isKnown: boolean = error instanceof Refused || error instanceof ArchiveError || isExpected(error);
   throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
@@ -165,7 +167,7 @@ function unfinished({ message }: Error): ReturnType<typeof refuse> {
   );
 }
 
-/** What counts is put in its place, by whoever comes after a process that was killed there. */
+/** Completes a restore whose process was killed after the commit point. */
 export async function finishRestore(top: string, home: string = join(top, '.skein')): Promise<Outcome<null>> {
   if (!isRestoring(top, home)) return { ok: true, value: null };
   const lock = lockFile(join(besideOf(home), LOCK), FINISHED_MS);
@@ -182,7 +184,7 @@ export async function finishRestore(top: string, home: string = join(top, '.skei
   }
 }
 
-/** The commit point. */
+/** Writes the plan durably. This is the commit point. */
 async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
   if (hasGit) return noteUnder(io, top, RESTORING, JSON.stringify(plan));
   const file = join(besideOf(home), PLAN);
@@ -190,23 +192,23 @@ async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<
   await syncPath(besideOf(home));
 }
 
-/** Every step can be done twice. */
+/** Moves a committed restore into place. The caller holds the lock. Every step is idempotent. */
 async function finishLocked(site: BackupSite): Promise<void> {
   const { top, home } = site;
   const beside = besideOf(home);
   const at = [beside, home].find((directory) => existsSync(join(directory, MARK)));
-  if (at === undefined) return; // somebody else was first
+  if (at === undefined) return; // another process has finished it
   const hasGit = site.hasGit && !existsSync(join(at, PLAN));
   const inFile = existsSync(join(at, PLAN)) ? readFileSync(join(at, PLAN), 'utf8') : null;
   const noted = hasGit ? await notedUnder(io, top, RESTORING) : inFile;
   const plan = noted === null ? null : (JSON.parse(noted) as Plan);
   const counts = plan?.top === top && plan.id === readFileSync(join(at, MARK), 'utf8');
   if (at === beside) {
-    if (!counts) return; // it was cut short before
+    if (!counts) return; // interrupted before the commit point
     if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    const before = plan.before ?? keptAt(site); // a program that opens a host finishes no restore first
+    const before = plan.before ?? keptAt(site); // a program may have created state since, without finishing the restore
     if (before === null) rmSync(home, { recursive: true, force: true });
-    // Somebody may have begun another one between two tries.
+    // A new state directory may have appeared between two attempts, so `before` may already exist.
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(beside, home);
     await syncPath(top);
@@ -245,7 +247,7 @@ function isWhole({ at, repository, ledgers, refs, keys, left }: BackupSays): boo
   );
 }
 
-/** Those of the backup, and where those that are others now are kept. */
+/** The refs to set: those of the backup, and copies under `refs/skein/before` of the existing refs that they overwrite. */
 async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, replace: boolean): Promise<Plan['refs']> {
   if (!hasGit) {
     if (Object.keys(refs).length === 0) return {};
@@ -274,7 +276,7 @@ async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, 
   return { ...refs, ...Object.fromEntries(kept) };
 }
 
-/** Where to keep what is here; null: there is no work, no halt and no key that would be lost with it. */
+/** The path to move the existing state to, or null if it has no data, halt or key that would be lost. */
 function keptAt({ top, home }: BackupSite): string | null {
   const places = placesOf(top, process.env, home);
   if (!existsSync(places.home)) return null;
@@ -293,7 +295,7 @@ function holdsNothing(halts: Halts): boolean {
   return held.ok && held.value.length === 0;
 }
 
-/** Refuses where somebody is at work, or was and is not to be replaced. */
+/** Throws if anything is running in the state directory, or if it has data and `replace` is false. */
 function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
   const places = placesOf(top, process.env, home);
   if (!existsSync(top))
@@ -331,11 +333,11 @@ function isOpen(store: string): boolean {
   try {
     return lookAtStore(store)?.opened?.alive === true;
   } catch {
-    return false; // nobody works with what cannot be read
+    return false; // an unreadable store cannot be in use
   }
 }
 
-/** One restore at a time; what a killed one left goes. */
+/** Creates and locks the staging directory, which allows one restore at a time. Removes what a killed restore left behind. */
 function begin(beside: string, { parts }: Archive): Lock {
   if (existsSync(beside)) {
     const left = lockFile(join(beside, LOCK), 0);
@@ -356,7 +358,7 @@ function begin(beside: string, { parts }: Archive): Lock {
 class Restore {
   readonly #home: string;
   readonly #top: string;
-  /** What it takes the place of. */
+  /** The state directory to be replaced. `#home` is the staging directory. */
   readonly #target: string;
   readonly #archive: Archive;
   readonly #says: BackupSays;
@@ -371,7 +373,7 @@ class Restore {
     this.#options = options;
   }
 
-  /** Everything as it will be, on the disk; answers by which id it is known. */
+  /** Extracts, verifies and adjusts the backup in the staging directory, and flushes it. Returns the id of the restore. */
   async prepare(): Promise<string> {
     const { parts, sha256 } = this.#archive;
     for (const [index, { path }] of parts.entries()) {
@@ -394,7 +396,7 @@ class Restore {
     return id;
   }
 
-  /** Ledgers, checkpoints and their witness: as sound as they were, and as long. */
+  /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. */
   #verify(): void {
     const places = placesOf(this.#top, process.env, this.#home);
     const { ledgers: before } = this.#says;
@@ -414,7 +416,7 @@ class Restore {
     const known = new Set(before.map(({ name }) => name));
     const stranger = ledgers.find(({ name }) => !known.has(name));
     if (stranger !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${stranger.name}`);
-    // What was gone already when the backup was made is gone still.
+    // A ledger that was already missing at backup time is not an error.
     const wrong = findings.find((finding) => !finding.endsWith(GONE));
     if (wrong !== undefined) throw new ArchiveError(wrong);
   }
@@ -426,13 +428,13 @@ class Restore {
     rmSync(file, { force: true });
   }
 
-  /** The keys of the original, or none: then each owner draws a new one when it is first opened. */
+  /** Restores the original's keys if there is a passphrase. Otherwise each owner generates a new key when it is first opened. */
   async #keys(): Promise<void> {
     const { passphrase } = this.#options;
     const own = placesOf(this.#top, process.env, this.#target).operatorSeed;
     if (passphrase === null) {
       for (const { path } of partsIn(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
-      // Who could halt and resume here goes on to.
+      // Keep the local operator key, so that it can still halt and resume.
       if (existsSync(own)) writeFileSync(join(this.#home, 'operator.seed'), readFileSync(own), { mode: 0o600 });
       return;
     }
@@ -454,7 +456,7 @@ class Restore {
     }
   }
 
-  /** A user who was erased since the backup is erased again. */
+  /** Carries over the local erasure logs, so that a user who was erased since the backup is erased again. */
   #keepErasures(): void {
     for (const { path } of existsSync(this.#target) ? partsIn(this.#target) : [])
       if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#home, path))))
@@ -462,8 +464,9 @@ class Restore {
   }
 
   /**
-   * Halts outlive a restore. Their record believes the key of the original alone: where that did not come, a new record begins, with
-   * all that was halted. Where people were named, their keys go on to count.
+   * Keeps the active halts across the restore. If the halt record trusts only the original's key and that key was not restored,
+   * this starts a new record and orders the same halts again. A record with named operators is kept, since their keys are still
+   * valid.
    */
   #keepHalts(): void {
     const { haltRecord, operatorSeed } = placesOf(this.#top, process.env, this.#home);
@@ -489,7 +492,7 @@ class Restore {
   }
 }
 
-/** What signs for a sealed memory lies with its keys. */
+/** Removes the signing key that an encrypted memory keeps in its key file. */
 function dropAuthor(path: string): void {
   const { [AUTHOR]: _, ...keys } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
   writeFileSync(path, JSON.stringify(keys));

@@ -1,11 +1,14 @@
-/** Whether a restore was cut short here. Every call of `skein` looks, so this knows only where the marks are. */
+/**
+ * Detects an interrupted restore. Every `skein` command checks this, so the module only looks for marker files and imports
+ * little.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Holds the id of a restore until nothing of it is left to do. */
+/** The marker file, which holds the id of a restore until the restore is complete. */
 export const MARK = 'restoring';
 
-/** Where a restore is prepared. */
+/** The staging directory in which a restore is prepared. */
 export const besideOf = (home: string): string => `${home}.restore`;
 
 export function isRestoring(top: string, home: string = join(top, '.skein')): boolean {

@@ -13,11 +13,14 @@ import type { Workplace } from './workplace.ts';
 export interface CodingAgent extends Agent {
   /** Call it with `ctx.call`. Its type is `coding.intent.<name>.v1`. */
   readonly contract: Contract<CodingRequest, CodingVerdict>;
-  /** By task on this machine: a value that differs from its last verdict's `version` once the run has changed, as by `skein reply`. */
+  /**
+   * A version for each task on this machine. It differs from the last verdict's `version` once the run has changed, as by
+   * `skein reply`.
+   */
   versions(): Promise<ReadonlyMap<string, string>>;
 }
 
-/** An outage of the remote or a halt of the run may last a week. */
+/** Retries a step for about a week, because an outage of the remote or a halt of the run may last that long. */
 const PATIENT: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
 const CRASHES_MAX = 20;
 
@@ -59,7 +62,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
       if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
     }
   };
-  // A queue that is full would hold up every input of the fleet, and tasks queue for hours.
+  // The queue is unbounded: tasks wait for hours, and a full queue would block every input of the fleet.
   const limits = {
     concurrency,
     waitingMax: Infinity,

@@ -11,11 +11,11 @@ export interface CodingRequest {
   readonly title?: string;
   /** Further instructions. */
   readonly text?: string;
-  /** What a task file could say about it, such as `{ claims: ['src/**'] }`. */
+  /** The attributes that a task file could give it, such as `{ claims: ['src/**'] }`. */
   readonly attributes?: TaskAttributes;
   /** Continues the agent's session with at most 8,000 characters. */
   readonly reply?: { readonly text: string; readonly by: string };
-  /** Approves this held change, given as at least 7 digits. Does nothing if it is not held. */
+  /** Approves a held change, named by at least 7 digits of its commit. Does nothing if that change is not held. */
   readonly approve?: { readonly by: string; readonly change: string };
   /** Fetches the base branch and merges it into the landed work. */
   readonly update?: true;
@@ -25,11 +25,14 @@ export interface CodingRequest {
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
-  /** @internal From a node that removes a run which the task no longer has: its cost, and what of that was certainly counted. */
+  /**
+   * @internal Sent by a node that removes a superseded run of this task: the run's cost, and the part that is known to be
+   * counted.
+   */
   readonly lostRun?: { readonly conversation: string; readonly id: string; readonly cost: number; readonly counted: number };
 }
 
-/** How a task stands after a call. */
+/** The state of a task after a call. */
 export interface CodingVerdict {
   /** `needs-input` waits for a `reply`, and `held` for `approve` or a `reply`. */
   readonly state: 'landed' | 'needs-input' | 'held' | 'not-done' | 'forgotten';
@@ -39,11 +42,11 @@ export interface CodingVerdict {
   readonly commit: string | null;
   /** Present if it includes commits that someone else pushed to `branch`. Those were checked, but not screened. */
   readonly hasPushes?: true;
-  /** The change that waits for review. */
+  /** The commit of the change that awaits review, or null. */
   readonly heldChange: string | null;
   /** The question, the reasons for the hold, why the task is not done, or the agent's last message. */
   readonly message: string;
-  /** What shows that the landed work is complete, such as `verified by test`. Empty if nothing has landed. */
+  /** The evidence that the landed work is complete, such as `verified by test`. Empty if nothing has landed. */
   readonly completion: string;
   /** Markdown for a pull request, with the evidence and the cost. */
   readonly description: string;

@@ -1,4 +1,6 @@
-/** Removes the runs on this node whose tasks have started again, or were forgotten, on another node of the cluster. */
+/**
+ * Cleans up a coding agent's lost runs: runs on this node whose tasks were restarted or forgotten on another node of the cluster.
+ */
 import { messageOf } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { NodeUpkeep } from '../../features/flow/meter.ts';
@@ -6,17 +8,20 @@ import { readCaller, updateCaller } from '../../features/run/caller.ts';
 import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
-/** Other fleets may use the same repository, so only the runs of this cluster are looked at. Throws if one could not be removed. */
+/**
+ * Reports each lost run's cost and removes it. Other fleets may use the repository, so only this cluster's runs are checked.
+ * Throws if one could not be removed.
+ */
 export async function removeLostRuns(place: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];
   for (const { run, task, id, cluster } of place.owned()) {
     if (cluster !== node.cluster || node.signal.aborted) continue;
     try {
-      // A run starts after its id was committed, and a task never returns to an earlier one.
+      // A run that is not the task's current one is lost: a run starts only after its id is committed, and ids are never reused.
       if (((await node.readState(task)) as TaskState | null)?.runId === id) continue;
       if (await reportCost(place, run, id, contract, node))
         await place.ifIdle(task, async () => {
-          if (readCaller(place.places, run)?.id === id) await place.drop(run); // its number may have been given again
+          if (readCaller(place.places, run)?.id === id) await place.drop(run); // the run number may have been reused meanwhile
         });
     } catch (error) {
       problems.push(`run ${run} of ${place.runs.repository} is kept for now: ${messageOf(error)}`);
@@ -25,7 +30,10 @@ export async function removeLostRuns(place: Workplace, contract: Contract, node:
   if (problems.length > 0) throw new Error(problems[0]! + (problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''));
 }
 
-/** An agent goes on for a while after its node has lost the database. Returns false while the run is live, or if it is gone. */
+/**
+ * Sends the fleet the cost that it has not counted yet: an agent keeps working for a while after its node has lost the database.
+ * Returns false if the run is still live or is gone.
+ */
 async function reportCost(place: Workplace, run: string, id: string, contract: Contract, node: NodeUpkeep): Promise<boolean> {
   const read = await place.runs.read(run);
   const caller = readCaller(place.places, run);

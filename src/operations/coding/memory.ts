@@ -1,9 +1,9 @@
-/** The fleet's memory, as the coding agents of a run use it. */
+/** Adapts a fleet's memory to the `AgentMemory` interface that the coding agents of a run use. */
 import { type Caller, fleetMemories } from '../../features/fleet/recall.ts';
 import type { AgentContext } from '../../features/flow/index.ts';
 import type { AgentMemory } from '../../features/run/index.ts';
 
-/** Null outside a fleet, where a run uses the memory of its repository. */
+/** Returns null outside a fleet, where a run uses the memory of its repository. */
 export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSignal): AgentMemory | null {
   const found = fleetMemories.get(ctx);
   if (found === undefined) return null;
@@ -21,7 +21,7 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
       const ids = await store.search(request, callerOf(reader, id));
       return { found: ids.flatMap((one) => store.read(one) ?? []).map((record) => ({ ...record, why: '' })), gaps: [] };
     },
-    // What an agent learns from a user's task may quote it.
+    // What an agent learns from an end user's task may quote that user, so it is kept in the private `instance` scope.
     learn: (request, author, key) =>
       store.learn(user === undefined ? request : { ...request, scope: 'instance' }, callerOf(author, key), time),
   };

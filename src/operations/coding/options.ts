@@ -1,4 +1,4 @@
-/** The options of a coding agent, and their rules. */
+/** The options of `codingAgent`, and their validation rules. */
 import { is, type OptionRules } from '../../core/kernel/index.ts';
 import type { AgentOptions } from '../../features/flow/index.ts';
 import type { RunRequest } from '../../features/run/index.ts';

@@ -7,7 +7,7 @@ const TIMEOUT_MS = 30 * 60_000; // a push runs the pre-push hook and uploads Git
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
 const FETCH = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', '--no-auto-gc', '--no-recurse-submodules', '--refmap='];
 const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=no'];
-/** The server's rules reject the push, so trying again is of no use. */
+/** Matches a push that the server's rules reject, so that a retry would not help. */
 const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied)/;
 
 const PLAIN_BRANCH = /^\w[\w-]*(?:\/\w[\w-]*)*$/;
@@ -33,7 +33,7 @@ export class Remote {
     [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
   }
 
-  /** The newest commit of the base branch, fetched. */
+  /** Fetches the base branch and returns its newest commit. */
   async base(signal: AbortSignal): Promise<Tip> {
     const { base, remote } = this.#options;
     const isLocal = remote === undefined && !this.#isKnown && !(await this.#exists());
@@ -47,7 +47,7 @@ export class Remote {
     );
   }
 
-  /** The newest commit of a branch of the remote, fetched; null if it has no such branch. */
+  /** Fetches a branch of the remote and returns its newest commit, or null if there is no such branch. */
   async pushed(branch: string, signal: AbortSignal): Promise<string | null> {
     await this.#check(branch);
     return (await this.#tip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
@@ -79,7 +79,10 @@ export class Remote {
     return this.#name === '.' || (await this.#git(['remote', 'get-url', this.#name])).ok;
   }
 
-  /** A start of git costs a large process milliseconds, so what has passed is not checked again. */
+  /**
+   * Checks that the remote exists and the branch name is valid. Spawning git is slow in a large process, so known results are
+   * reused.
+   */
   async #check(branch: string | undefined): Promise<void> {
     if (this.#isKnown && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
     if (!(await this.#exists()))

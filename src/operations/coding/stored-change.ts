@@ -7,14 +7,14 @@ const CHARS_MAX = 1_000_000;
 export interface StoredChange {
   readonly commit: string;
   readonly attempt: number;
-  /** Why it is held. */
+  /** Why the change is held for review. */
   readonly reasons: readonly work.ReviewReason[];
   readonly filesTotal: number;
-  /** Null if even their list is too large. */
+  /** The changed files with their diffs, or null if even the list of files is too large. */
   readonly files: readonly (ChangedFile & { readonly diff: FilePatch })[] | null;
 }
 
-/** The held change, or else the latest that is not a merge. */
+/** Reads the change that is held for review, or else the latest change that is not a merge. */
 export async function readChange(repository: string, { tasks }: RunView): Promise<StoredChange | undefined> {
   const held = tasks.findLast(({ state }) => state === 'held');
   const attempts = held?.attempts ?? tasks.flatMap((task) => (task.merge === undefined ? task.attempts : []));
@@ -30,7 +30,7 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
   let room = CHARS_MAX - JSON.stringify(listed).length;
   if (!listed.ok || room < 0) return { ...about, files: null };
   const patches = (await allPatches(repository, about.commit, listed.value)) ?? [];
-  // The smallest first, so that a lock file does not displace the code.
+  // Keep the smallest patches first, so that a lock file does not displace the code.
   const kept = new Map(
     [...patches.entries()].toSorted(([, a], [, b]) => a.length - b.length).filter(([, patch]) => (room -= patch.length) >= 0),
   );

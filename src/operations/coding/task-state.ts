@@ -1,14 +1,15 @@
 /**
- * What the fleet stores for a task. It is committed together with each cost, so a cost counts once however often a step repeats, and
- * it has what another node needs in order to start the task again.
+ * The state that a fleet stores for one task of a coding agent. It is committed together with each cost, so a cost counts once
+ * however often a step repeats. It also has everything that another node needs to restart the task in a new run.
  */
 import type { Spend } from '../../features/flow/index.ts';
 import { type RunView, spentBy } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { StoredChange } from './stored-change.ts';
 
+/** One message of the task's conversation, from the agent or a person. */
 export interface Remark {
-  /** Of a reply: the message that brought it. */
+  /** For a reply, the id of the fleet message that delivered it. */
   readonly id?: string;
   readonly by: string;
   readonly text: string;
@@ -17,30 +18,30 @@ export interface Remark {
 export interface TaskState {
   /** Identifies the task until it is forgotten. */
   readonly conversation: string;
-  /** Identifies its current run on every machine, which a run's number does not. Null before the first. */
+  /** Identifies the current run across machines, unlike the run's number. Null before the first run. */
   readonly runId: string | null;
-  /** By run id: what the fleet has counted, in millionths of a USD and in tokens. */
+  /** The usage that the fleet has counted, by run id. Cost is in millionths of a USD. */
   readonly counted: Readonly<Record<string, { readonly cost: number; readonly tokens: number }>>;
-  /** The cost of the current run with its running agent. It is counted if the run is lost. */
+  /** The cost of the current run, including its running agent. It is counted if the run is lost. */
   readonly running: number;
-  /** The conversation before the current run, and within it. */
+  /** The conversation before the current run. `recent` is the conversation within it. */
   readonly earlier: readonly Remark[];
   readonly recent: readonly Remark[];
-  /** The attempts of the current run that the fleet's ledger has. */
+  /** The attempts of the current run that are already recorded in the fleet's ledger. */
   readonly noted: readonly string[];
-  /** The newest merges that the current run was asked for. */
+  /** The most recent merges that were requested of the current run. */
   readonly merges: readonly string[];
   /** The latest message that approved a change, and the task's step at the time. */
   readonly approval?: { readonly message: string; readonly step: number };
   /** The newest commit that a branch of the remote is known to have. */
   readonly pushed?: { readonly branch: string; readonly commit: string };
-  /** It has taken in commits that it did not push itself. */
+  /** Whether the task has merged commits that someone else pushed. */
   readonly hasPushes?: true;
-  /** The current run started from pushed work. */
+  /** Whether the current run started from work that was pushed earlier. */
   readonly isContinued?: boolean;
-  /** The current run started from this commit, which had landed elsewhere, only in order to merge others into it. */
+  /** A commit that landed in an earlier run. The current run started from it only to merge other commits into it. */
   readonly mergesInto?: string | undefined;
-  /** The run has stopped because a budget's window had too little left. */
+  /** Whether the run has stopped because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
   /** The latest call that started an agent or reached a new verdict. A person's reply repeats its terms, for the same end user. */
   readonly call?: {
@@ -63,12 +64,13 @@ export function totalCost({ counted }: TaskState): number {
   return Object.values(counted).reduce((sum, { cost }) => sum + cost, 0);
 }
 
-/** What `after` has counted beyond `before`. */
+/** The usage that `after` has counted beyond `before`. */
 export function spendBetween(before: TaskState, after: TaskState): Spend {
   const tokens = ({ counted }: TaskState): number => Object.values(counted).reduce((sum, one) => sum + one.tokens, 0);
   return { usd: (totalCost(after) - totalCost(before)) / 1e6, tokens: tokens(after) - tokens(before) };
 }
 
+/** Raises the counted usage of a run to these totals. It never decreases, so a repeat has no effect. */
 export function withCost(state: TaskState, runId: string, cost: number, view?: RunView): TaskState {
   const before = state.counted[runId] ?? { cost: 0, tokens: 0 };
   const tokens = Object.values(view?.run.used ?? {}).reduce((sum, one) => sum + one.tokens, 0);
@@ -79,7 +81,7 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
   };
 }
 
-/** The least that a run is charged if its agent is interrupted now. */
+/** The minimum cost of a run if its agent is interrupted now. An attempt that has reported no cost is charged its flat price. */
 export function costSoFar(view: RunView): number {
   const unreported = view.tasks.filter(({ state, metered }) => state === 'working' && metered?.cost == null);
   const priceOf = (agent: string): number => view.run.spec.agents.find(({ name }) => name === agent)?.attemptPrice ?? 0;
@@ -87,7 +89,7 @@ export function costSoFar(view: RunView): number {
 }
 
 export function remarksOf({ tasks }: RunView): Remark[] {
-  // A follow-up task inherits the messages before it.
+  // Deduplicate, because a follow-up task inherits the messages before it.
   const all = new Map(tasks.flatMap(({ messages = [] }) => messages).map((one) => [one.id ?? `${one.at} ${one.fence}`, one]));
   return [...all.values()].map(({ id, from, by, text }) => ({
     ...(id && { id }),
@@ -96,7 +98,7 @@ export function remarksOf({ tasks }: RunView): Remark[] {
   }));
 }
 
-/** The state with which a task starts a new run. What the last one's agent had used by then is counted. */
+/** The state in which a task starts a new run. What the previous run's agent had spent is counted. */
 export function withNewRun(state: TaskState, runId: string): TaskState {
   const { counted, earlier, recent, conversation, pushed, hasPushes, call } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
@@ -111,7 +113,10 @@ export function withNewRun(state: TaskState, runId: string): TaskState {
   };
 }
 
-/** The text of a task that starts with a conversation. If that does not fit, its oldest messages are left out, and the text says so. */
+/**
+ * Builds the task text for a new run, including the conversation so far. If it is too long, the oldest messages are left out and
+ * the text says so.
+ */
 export function taskText({ text = '' }: CodingRequest, remarks: readonly Remark[], isContinued: boolean): string {
   const parts = remarks.flatMap((one) => (one.text === '' ? [] : `${one.by} wrote:\n${one.text}`));
   for (let omitted = 0; ; omitted++) {

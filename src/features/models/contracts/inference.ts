@@ -1,12 +1,16 @@
-/** What passes between the connections to model servers and whoever decides which request goes where. No messages: all of it is in one process. */
+/**
+ * The types that the model proxy's HTTP layer and its router exchange. Both run in one process, so these are not message
+ * contracts.
+ */
 
+/** An inference request, as the router sees it. */
 export interface Ask {
-  /** Callers take turns. */
+  /** Identifies the client for fair queueing. */
   readonly caller: string;
   readonly model: string;
-  /** Hashes of the prompt's blocks, each covering all before it. */
+  /** The hashes of the prompt's blocks. Each hash also covers all earlier blocks. */
   readonly blocks: readonly number[];
-  /** Answered word by word, not as a whole. */
+  /** Whether the response is streamed. */
   readonly isStream: boolean;
   /** KV-cache tokens to reserve for the prompt and the response. Default: 0. */
   readonly tokens?: number;
@@ -14,26 +18,28 @@ export interface Ask {
   readonly tokensMin?: number;
   /** The caller's weight in the KV-cache market. Default: 1. */
   readonly weight?: number;
-  /** Credits that the caller offers for going first. Default: 0. */
+  /** Credits that the caller offers for skipping the queue. Default: 0. */
   readonly bid?: number;
 }
 
+/** An action that the router tells the HTTP layer to take for a request. */
 export type Step<A> =
-  /** `held`: blocks that should be cached there. `price`: credits paid, if it won an auction. */
+  /** Forward it. `held`: the number of blocks probably cached on that server. `price`: the credits paid, if it won an auction. */
   | { readonly kind: 'send'; readonly ask: A; readonly server: number; readonly held: number; readonly price?: number }
-  /** `full`: too many wait, and most of them are this caller's. `down`: nobody is left who could answer. */
+  /** Reject it. `full`: the queue is full, and this caller has the most requests in it. `down`: no server is left to try. */
   | { readonly kind: 'refuse'; readonly ask: A; readonly why: 'full' | 'down' }
-  /** Its prompt exceeds `budget`, the largest KV-cache budget of the servers that have its model. */
+  /** Reject it: its prompt exceeds `budget`, the largest KV-cache budget of the servers that have its model. */
   | { readonly kind: 'refuse'; readonly ask: A; readonly why: 'too-large'; readonly budget: number }
-  /** This server is silent: end the request there, and say `failed`. */
+  /** The server has stopped responding. Abort the request there, and report it as `failed`. */
   | { readonly kind: 'cut'; readonly ask: A; readonly server: number };
 
 /**
- * `failed`: by an error of the server, or in the middle. `gone`: nobody is there. `busy`: the server refused it for now. `left`: the caller
- * went away.
+ * How a request ended at a server. `failed`: a server error or a broken response. `gone`: the server is unreachable. `busy`: the
+ * server is overloaded. `left`: the caller disconnected.
  */
 export type End = 'done' | 'failed' | 'gone' | 'busy' | 'left';
 
+/** The current state of one model server. */
 export interface ServerPicture {
   readonly state: 'up' | 'busy' | 'down';
   /** Requests in progress. */

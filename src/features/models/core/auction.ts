@@ -7,7 +7,7 @@ export interface Bid {
   readonly amount: number;
 }
 
-/** The earliest of equal bids wins. Null if no bid reaches `reserve`. */
+/** Returns the winning bid and its price, or null if no bid reaches `reserve`. The earliest of equal bids wins. */
 export function secondPrice<B extends Bid>(
   bids: readonly B[],
   reserve: number,

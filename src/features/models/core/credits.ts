@@ -1,4 +1,7 @@
-/** The clients' budgets in the KV-cache market. A payment lowers a budget, which then refills at a constant rate. */
+/**
+ * The credit budgets with which clients of the model proxy compete for KV cache. A payment lowers a budget, which then refills at
+ * a constant rate.
+ */
 import type { inference } from '../contracts/index.ts';
 
 type Client = Pick<inference.Ask, 'caller' | 'weight'>;
@@ -8,7 +11,7 @@ const REFILL_MS = 60_000; // from empty to full
 const KEPT_SHARE = 0.1; // cannot be bid, so that a client always has a share of the market
 
 export class Credits {
-  /** When each budget will be full again, in the order of the last payments. A full one has no entry. */
+  /** When each budget will be full again, ordered by last payment. A full budget has no entry. */
   readonly #fullAt = new Map<string, number>();
 
   budget(client: Client, now: number): number {
@@ -21,7 +24,7 @@ export class Credits {
     return Math.max(0, this.budget(client, now) - KEPT_SHARE * fullBudget(client));
   }
 
-  /** `price` is at most what is spendable. */
+  /** Deducts `price`, which must not exceed `spendable`. */
   pay(client: Client, price: number, now: number): void {
     const from = Math.max(now, this.#fullAt.get(client.caller) ?? now);
     this.#fullAt.delete(client.caller);

@@ -1,10 +1,10 @@
 /**
- * A bounded line in which callers take turns by the work that they ask for, not by how many requests they send: whoever floods it waits
- * behind himself. A caller with nothing waiting is remembered only until the others have caught up with it.
+ * A bounded fair queue. Callers are served by the amount of work that they request, not by their number of requests, so a caller
+ * that floods the queue only delays itself. An idle caller is remembered only until virtual time has caught up with it.
  * Source: Goyal, Vin and Cheng, Start-time Fair Queueing, 1996.
  */
 interface Turn<T> {
-  /** Work that was taken before it is this caller's turn. */
+  /** The virtual start time of this caller's next entry. The lowest goes first. */
   start: number;
   readonly waiting: { readonly one: T; readonly work: number }[];
 }
@@ -12,7 +12,7 @@ interface Turn<T> {
 export class FairLine<T> {
   readonly #most: number;
   readonly #turns = new Map<string, Turn<T>>();
-  /** The next start of callers whose last request was taken, while it is ahead of `#taken`. */
+  /** The next start time of callers with an empty queue, while it is ahead of the virtual time `#taken`. */
   readonly #ahead = new Map<string, number>();
   #size = 0;
   #taken = 0;
@@ -25,7 +25,7 @@ export class FairLine<T> {
     return this.#size;
   }
 
-  /** Gives back who has to go because the line is full: the last one of whoever has most in it. */
+  /** Enqueues an entry. If that exceeds the bound, evicts and returns the newest entry of the caller with the most entries. */
   add(caller: string, one: T, work: number): T | null {
     let turn = this.#turns.get(caller);
     if (turn === undefined)
@@ -44,13 +44,16 @@ export class FairLine<T> {
     return [...this.#turns.values()].map(({ waiting }) => waiting[0]!.one);
   }
 
-  /** The first, in the order of turns, whom `fits` lets go. `shareOf` gives its caller's fraction of all work; by default they are equal. */
+  /**
+   * Dequeues the first entry in fair order that `fits` accepts. `shareOf` gives its caller's fraction of all work; by default the
+   * shares are equal.
+   */
   take(fits: (one: T) => boolean, shareOf: (one: T) => number = () => 1 / this.#turns.size): T | null {
     const order = [...this.#turns].toSorted((a, b) => a[1].start - b[1].start);
     for (const [caller, turn] of order) {
       const { one, work } = turn.waiting[0]!;
       if (!fits(one)) continue;
-      // Virtual time advances with every entry, as in WF2Q+. Otherwise new callers could keep overtaking one that waits.
+      // Virtual time advances with every entry, as in WF2Q+. Otherwise new callers could keep overtaking a waiting one.
       const taken = Math.max(this.#taken, turn.start) + work;
       turn.start += work / shareOf(one);
       this.#taken = Math.max(this.#taken, Math.min(taken, Math.max(turn.start, order.at(-1)![1].start)));
@@ -61,7 +64,7 @@ export class FairLine<T> {
     return null;
   }
 
-  /** False: it did not wait. */
+  /** Removes an entry. Returns false if it was not queued. */
   remove(caller: string, one: T): boolean {
     const turn = this.#turns.get(caller);
     const at = turn?.waiting.findIndex((each) => each.one === one) ?? -1;

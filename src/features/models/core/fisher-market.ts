@@ -6,14 +6,14 @@
 import { naturalLog } from '../../../core/kernel/index.ts';
 
 export interface Buyer {
-  /** Positive. */
+  /** Must be positive. */
   readonly budget: number;
   /** The value of the whole supply of each good. At least one is positive. */
   readonly utilities: readonly number[];
 }
 
 export interface Equilibrium {
-  /** Of the whole supply of each good; 0 for one that nobody wants. */
+  /** The price of the whole supply of each good, or 0 if no buyer values it. */
   readonly prices: readonly number[];
   /** The fraction of each good that each buyer gets. */
   readonly shares: readonly (readonly number[])[];
@@ -21,7 +21,7 @@ export interface Equilibrium {
   readonly gap: number;
 }
 
-/** Stops when the gap is at most `gapMax`, or after `roundsMax` rounds. The shares of every round are feasible. */
+/** Iterates until the gap is at most `gapMax`, or for `roundsMax` rounds. The shares are feasible after every round. */
 export function clearMarket(buyers: readonly Buyer[], gapMax: number, roundsMax: number): Equilibrium {
   const money = sum(buyers.map(({ budget }) => budget));
   let bids = buyers.map(({ budget, utilities }) => split(budget, utilities));

@@ -1,3 +1,3 @@
-/** Several model servers as one: which of them gets which request. It routes and admits; what is in a cache is the servers' affair. */
+/** The deterministic core of the model proxy: routing and admission of requests. The model servers manage their own caches. */
 export { Router, type RouterOptions } from './router.ts';
 export { blocksOf } from './prefix-index.ts';

@@ -1,12 +1,12 @@
-/** The KV-cache tokens of one server that admitted requests have reserved. */
+/** Tracks how many tokens of one model server's KV cache the admitted requests have reserved. */
 
-const LINGER_MS = 1_500; // llama.cpp looks for closed connections once a second, and holds their tokens until then
+const LINGER_MS = 1_500; // llama.cpp checks for closed connections once a second, and keeps their tokens until then
 
 export class KvBudget {
-  /** Infinity while there is no budget. */
+  /** The budget in tokens, or Infinity if there is none. */
   capacity: number = Infinity;
   #reserved = 0;
-  /** Of abandoned requests, oldest first. */
+  /** The reservations of abandoned requests that are still counted, oldest first. */
   readonly #lingering: { readonly tokens: number; readonly until: number }[] = [];
 
   reserved(now: number): number {
@@ -18,12 +18,12 @@ export class KvBudget {
     return this.capacity - this.reserved(now);
   }
 
-  /** A request that may outgrow the budget takes all of it and runs alone. */
+  /** Whether a request can be admitted now. One that may exceed the whole budget reserves all of it and runs alone. */
   fits(tokens: number, now: number): boolean {
     return tokens === 0 || Math.min(tokens, this.capacity) <= this.free(now);
   }
 
-  /** Returns the amount to release later. */
+  /** Reserves tokens, and returns the amount to release later. */
   reserve(tokens: number): number {
     const amount = Math.min(tokens, this.capacity);
     this.#reserved += amount;
@@ -34,7 +34,7 @@ export class KvBudget {
     this.#reserved -= tokens;
   }
 
-  /** For a request whose connection was closed while the server worked on it. */
+  /** Releases tokens after a delay, for a request whose connection was closed while the server was working on it. */
   releaseSoon(tokens: number, now: number): void {
     if (tokens > 0) this.#lingering.push({ tokens, until: now + LINGER_MS });
   }

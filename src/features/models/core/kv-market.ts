@@ -1,21 +1,21 @@
 /**
- * Who gets the servers' KV cache when requests have to wait for it. A Fisher market gives each waiting client its share of the admitted
- * tokens, and a second-price auction lets a critical request go first. Both draw on the same credits.
+ * Allocates the model servers' KV cache among requests that have to wait for it. A Fisher market gives each waiting client its
+ * share of the admitted tokens, and a second-price auction lets a critical request skip the queue. Both draw on the same credits.
  */
 import type { inference } from '../contracts/index.ts';
 import { secondPrice } from './auction.ts';
 import { Credits } from './credits.ts';
 import { clearMarket } from './fisher-market.ts';
 
-const RESERVE_PRICE = 5; // without one, going first would be free whenever nobody else bids
+const RESERVE_PRICE = 5; // without a reserve, skipping the queue would be free for a sole bidder
 const GAP_MAX = 1e-3;
 const ROUNDS_MAX = 200;
-const ENTRIES_MAX = 50_000; // buyers × servers × rounds of one clearing: about a millisecond
+const ENTRIES_MAX = 50_000; // bounds buyers × servers × rounds of one clearing to about a millisecond
 
-/** The first request of one queue. */
+/** The request at the head of one queue, as a buyer in the market. */
 export interface Demand {
   readonly ask: inference.Ask;
-  /** The value to it of one token on each server; 0 where it cannot run. */
+  /** The value to this request of one token on each server, or 0 where it cannot run. */
   readonly values: readonly number[];
 }
 
@@ -28,7 +28,7 @@ export class KvMarket<A extends inference.Ask> {
   readonly #credits = new Credits();
   /** Waiting requests with a bid, oldest first. */
   readonly #bidding = new Set<A>();
-  /** After a sale the first request in the fair order goes next, so that bids cannot starve it. */
+  /** False after a sale, until a request has been admitted in fair order, so that bidders cannot starve the others. */
   #isLaneOpen = true;
 
   enter(ask: A): void {
@@ -39,7 +39,9 @@ export class KvMarket<A extends inference.Ask> {
     this.#bidding.delete(ask);
   }
 
-  /** The request that may go first and its price, which is due only when it is admitted. */
+  /**
+   * Returns the request that may skip the queue and its price, or null. `settle` charges the price once the request is admitted.
+   */
   auction(now: number): Sale<A> | null {
     if (!this.#isLaneOpen) return null;
     const bids = [...this.#bidding].map((ask) => ({

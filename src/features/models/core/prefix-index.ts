@@ -1,16 +1,16 @@
 /**
- * What a server probably has in its prompt cache: the hashes of the blocks that went there last, up to a bound. Holds no text. The
- * first blocks of a prompt are touched last, so that the end of a prompt is forgotten before its beginning, as the servers do it.
+ * Estimates the contents of a model server's prompt cache with a bounded LRU set of block hashes. It stores no text.
  *
- * A prompt is a chain of blocks. The hash of each covers all before it: whoever has a block has the whole prompt up to there.
+ * A prompt is a chain of blocks, and each hash covers all earlier blocks, so a matching hash means that the whole prefix matches.
+ * A prompt's first blocks are touched last, so its end is evicted before its beginning, as in the servers.
  * Sources: Kwon et al., PagedAttention, 2023; Zheng et al., SGLang (RadixAttention), 2024.
  */
 import { hashKey, type KeySecret } from '../../../core/structures/index.ts';
 
-const BLOCK_CHARS = 512; // some 128 tokens: a server's own blocks are smaller, and what is lost by that is half a block a prompt
-const BLOCKS_MAX = 16_384; // two million tokens: longer than what any model takes
+const BLOCK_CHARS = 512; // about 128 tokens; servers use smaller blocks, so half a block per prompt is missed on average
+const BLOCKS_MAX = 16_384; // two million tokens, more than any model's context
 
-/** Hashes of the blocks of a prompt, its last, shorter one included. */
+/** Splits a prompt into blocks and returns their chained hashes, including that of a shorter last block. */
 export function blocksOf(parts: readonly string[]): number[] {
   const blocks: number[] = [];
   const hash = new Int32Array(2);
@@ -33,7 +33,7 @@ export function blocksOf(parts: readonly string[]): number[] {
 export class PrefixIndex {
   readonly #blocksMax: number;
   #held = new Set<number>();
-  // One walk for good: it stands at the oldest entry, where a new one would pass all that were deleted before it.
+  // A long-lived iterator that points at the oldest entry. A new one would have to skip all the deleted entries first.
   #oldest = this.#held.values();
 
   constructor(blocksMax: number) {
@@ -44,7 +44,7 @@ export class PrefixIndex {
     return this.#held.size;
   }
 
-  /** How many blocks from the first on are held. */
+  /** The number of leading blocks that are cached. */
   held(blocks: readonly number[]): number {
     let count = 0;
     while (count < blocks.length && this.#held.has(blocks[count]!)) count += 1;

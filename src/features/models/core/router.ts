@@ -1,15 +1,15 @@
 /**
- * Which model server gets which request, and when: the one that will have its first word soonest, by what it still has to read and what
- * of this prompt it has not read yet. Longest prefix alone would send everybody to one server, because all prompts begin alike.
+ * Decides which model server gets each request, and when. It picks the lowest predicted time to first token, from the server's
+ * prefill backlog and the part of the prompt that it has not cached. Routing by longest prefix alone would overload one server,
+ * because most prompts begin alike. NVIDIA Dynamo's router uses the same rule; bench/routing.bench.ts compares it with others.
  *
- *   ask ──▶ line (callers take turns) ──next──▶ send ──▶ begun ──▶ ended
- *                    ▲                            └── failed, or busy, before its first word: another server
+ *   ask ──▶ fair queue ──next──▶ send ──▶ begun ──▶ ended
+ *              ▲                   └── failed or busy before the first token: retry on another server
  *
- * A server with a KV-cache budget takes a request only if its tokens fit. `KvMarket` then weighs the callers' turns.
+ * A server with a KV-cache budget takes a request only if its tokens fit. `KvMarket` then sets the callers' shares of the queue.
  *
- * A machine and no room: all it knows is about connections that end with the process, so there is nothing to store or to replay. It sends
- * nothing and has no clock; `next` gives what is to be done, until null. The same code runs on recorded traffic.
- * The rule is that of NVIDIA Dynamo's router; bench/routing.bench.ts has it beside others.
+ * This is a plain state machine, not an actor: its state concerns connections that end with the process, so nothing is stored. It
+ * has no I/O or clock, and so also runs on recorded traffic. The caller performs the steps that `next` returns.
  */
 import type { inference } from '../contracts/index.ts';
 import type { Admission } from '../../../core/structures/index.ts';
@@ -23,18 +23,18 @@ type Step<A> = inference.Step<A>;
 
 export interface RouterOptions {
   readonly servers: number;
-  /** Requests that one server has at once. */
+  /** The maximum number of concurrent requests per server. */
   readonly atOnce: number;
-  /** What the cache of one server holds. */
+  /** The size of one server's prompt cache, in blocks. */
   readonly cacheBlocks: number;
-  /** Requests that wait here. */
+  /** The maximum number of queued requests. */
   readonly waitingMax: number;
 }
 
 interface Place {
-  /** Who waits in one line can go to the same servers, so that nobody waits behind somebody whose server is full. */
+  /** The key of its queue. Requests in one queue can go to the same servers, which avoids head-of-line blocking. */
   line: string;
-  /** Servers that failed it or refused it. */
+  /** The servers that have failed or rejected it. */
   readonly tried: Set<number>;
   failures: number;
   sent: Sent | null;
@@ -46,12 +46,12 @@ interface Sent {
   readonly server: number;
   readonly admission: Admission;
   readonly reading: Reading;
-  /** Reserved on that server. */
+  /** The KV-cache tokens reserved on that server. */
   readonly tokens: number;
   isBegun: boolean;
 }
 
-const FAILURES_MAX = 3; // a request that brings servers down must not meet all of them; fewer, and two bad ones among many fail their callers
+const FAILURES_MAX = 3; // stops a request that crashes servers from reaching all; two bad servers are tolerated
 
 export class Router<A extends Ask> {
   readonly #servers: readonly Server[];
@@ -76,6 +76,7 @@ export class Router<A extends Ask> {
     this.#servers[server]!.kv.capacity = tokens;
   }
 
+  /** Queues a new request. */
   ask(ask: A): void {
     if ((ask.tokensMin ?? 0) > this.#largestBudget(ask)) return void this.#due.push(this.#refuse(ask));
     const place: Place = { line: '', tried: new Set(), failures: 0, sent: null };
@@ -83,11 +84,11 @@ export class Router<A extends Ask> {
     this.#wait(ask, place);
   }
 
-  /** What is to be done now; null = nothing before something ends or time passes. */
+  /** Returns the next step to perform, or null if there is none until a request ends or time passes. */
   next(now: number): Step<A> | null {
     for (let due; (due = this.#due.shift()) !== undefined;)
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
-    // Servers that are kept for an earlier request, so that small requests cannot keep a large one out.
+    // Servers that are reserved for an earlier request, so that small requests cannot starve a large one.
     const kept = new Set<number>();
     let best: number | 'none' | null = null;
     const fits = (ask: A): boolean => (best = this.#bestFor(ask, kept, now)) !== null;
@@ -104,7 +105,7 @@ export class Router<A extends Ask> {
     return best === 'none' ? this.#refuse(ask) : this.#send(ask, best, now);
   }
 
-  /** Its answer began: no other server may give one. */
+  /** Reports that the response has started. The request can no longer be retried on another server. */
   begun(ask: A, now: number): void {
     const sent = this.#places.get(ask)?.sent ?? null;
     if (sent === null || sent.isBegun) return;
@@ -112,7 +113,9 @@ export class Router<A extends Ask> {
     this.#servers[sent.server]!.begun(sent.reading, now);
   }
 
-  /** True: it waits for another server. `restMs`: for so long a busy one wants to hear nothing. */
+  /**
+   * Reports how a request ended. Returns true if it was queued again for another server. `restMs` is a busy server's retry delay.
+   */
   ended(ask: A, end: End, now: number, restMs = 0): boolean {
     const place = this.#places.get(ask);
     if (place === undefined) return false;
@@ -140,12 +143,12 @@ export class Router<A extends Ask> {
     return false;
   }
 
-  /** Whether a server answered when it was asked how it is, and which models it said it has; null = it did not say. */
+  /** Reports the result of a health check: whether the server answered, and its models, or null if it listed none. */
   heard(index: number, answered: boolean, models: readonly string[] | null, now: number): void {
     const server = this.#servers[index]!;
     if (models !== null) server.models = new Set(models);
     server.silences = answered ? 0 : server.silences + 1;
-    // That it answers such a question says little about its work: it counts only for who was given up.
+    // A health check says little about inference, so it only counts as the probe of a half-open circuit breaker.
     if (answered && server.state(now) === 'half-open') this.#report(server, server.breaker.admit(now), true, now);
     if (server.silences < SILENCES_MAX) return;
     this.#giveUp(server, now);
@@ -193,7 +196,7 @@ export class Router<A extends Ask> {
     return { kind: 'send', ask, server: index, held };
   }
 
-  /** For a request that no server can take. */
+  /** Rejects a request that no server can take. */
   #refuse(ask: A): Step<A> {
     this.#market.leave(ask);
     this.#places.delete(ask);
@@ -213,7 +216,7 @@ export class Router<A extends Ask> {
 
   #giveUp(server: Server, now: number): void {
     server.breaker.trip(now);
-    server.cache.clear(); // who starts again has forgotten
+    server.cache.clear(); // a restarted server has an empty cache
   }
 
   #isWaitingFor(ask: A, server: number): boolean {
@@ -221,14 +224,14 @@ export class Router<A extends Ask> {
     return sent?.server === server && !sent.isBegun;
   }
 
-  /** Those that say they have the model; where nobody says so all of them, because some take any name. */
+  /** The servers that list the model. If none does, all servers, because some accept any model name. */
   #having({ model }: Pick<Ask, 'model'>): readonly number[] {
     const all = this.#servers.map((_, i) => i);
     const having = all.filter((i) => this.#servers[i]!.models?.has(model) === true);
     return having.length > 0 ? having : all;
   }
 
-  /** The servers that could take it once they have room. */
+  /** The servers that could take the request once they have capacity. */
   #eligible(ask: A, now: number): readonly number[] {
     const { tried } = this.#places.get(ask)!;
     const capacityOf = (i: number): number => this.#servers[i]!.kv.capacity;
@@ -237,7 +240,10 @@ export class Router<A extends Ask> {
     return up.filter((i) => capacityOf(i) >= needed);
   }
 
-  /** null: it has to wait, and the server that is closest to having room for it is added to `kept`. */
+  /**
+   * The best server for a request, or `none` if no server is eligible. Returns null if the request has to wait, and then adds the
+   * server with the most free tokens to `kept`.
+   */
   #bestFor(ask: A, kept: Set<number>, now: number): number | 'none' | null {
     const eligible = this.#eligible(ask, now);
     if (eligible.length === 0) return 'none';
@@ -261,7 +267,7 @@ export class Router<A extends Ask> {
     return this.#servers.some(({ kv }) => kv.capacity < Infinity);
   }
 
-  /** A token is worth up to twice as much on a server that has the prompt cached. */
+  /** The request's share of the KV-cache market. A token is worth up to twice as much on a server that has the prompt cached. */
   #shareOf(ask: A, now: number): number {
     const demands = this.#line.heads().flatMap((head) => {
       const eligible = new Set((head.tokens ?? 0) > 0 ? this.#eligible(head, now) : []);

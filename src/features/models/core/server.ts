@@ -1,6 +1,6 @@
 /**
- * One model server as seen from outside: what is probably in its cache, how much it still has to read before the next request's turn,
- * how fast it reads, whether it answers. All of it is learned from requests; times are handed in.
+ * The router's model of one server: what its prompt cache probably holds, its backlog of prefill (prompt processing), its prefill
+ * speed, and its health. All of it is learned from requests. The caller supplies the time.
  */
 import type { inference } from '../contracts/index.ts';
 import { type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
@@ -11,19 +11,21 @@ const BREAKER_RULES = {
   windowMs: 30_000,
   buckets: 30,
   failuresMax: null,
-  // By share alone: some answer 500 to what is wrong with one request, and one caller must not close them for all.
+  // Open on the failure rate only: some servers answer 500 to a bad request, and one caller must not take them out for everyone.
   failurePermilleMax: 500,
   volumeMin: 10,
   consecutiveMax: null,
-  openMs: 2_000, // a server that was started again needs much longer, and asking is cheap
+  openMs: 2_000, // a restart takes much longer than this, but probing is cheap
   openMsMax: 15_000,
   probes: 1,
   probeMs: 10_000,
 } as const;
+/** The number of consecutive failed health checks after which a server is marked down. */
 export const SILENCES_MAX = 3;
-const BLOCK_MS = 1; // until something was measured: faster than any is, so that each is tried
-const MEMORY = 0.95; // of what was measured, at each new measure: some 20 requests count
+const BLOCK_MS = 1; // the initial estimate; optimistic, so that every server is tried
+const MEMORY = 0.95; // the weight that earlier measurements keep; about 20 requests count
 
+/** The prefill of one request. `work` is in blocks, and `isAwaited` is true until a stream's first token arrives. */
 export interface Reading {
   readonly at: number;
   readonly work: number;
@@ -35,19 +37,19 @@ export class Server {
   readonly cache: PrefixIndex;
   readonly kv: KvBudget = new KvBudget();
   readonly breaker: CircuitBreaker = new CircuitBreaker(BREAKER_RULES);
-  /** What it says it has; null = it never said. */
+  /** The models that the server lists, or null if it never listed any. */
   models: ReadonlySet<string> | null = null;
-  /** How often it was asked how it is and said nothing, since it last did. */
-  silences: number = SILENCES_MAX - 1; // of a new one: it counts as there once it answered
-  /** Requests that it has and did not finish. */
+  /** The number of consecutive health checks that it has failed. */
+  silences: number = SILENCES_MAX - 1; // a new server is marked down if it fails its first check
+  /** The number of requests in progress. */
   running = 0;
-  /** It asked to be left alone until then. */
+  /** The time until which an overloaded server asked to get no requests. */
   restsUntil = 0;
-  /** When it will have read all prompts that it was sent, as far as known. */
+  /** The estimated time at which it will have prefilled all prompts sent so far. */
   #freeAt = 0;
-  /** How much later that became than was thought when they were sent, all in all. */
+  /** The sum of all corrections to `#freeAt`: how much later first tokens came than predicted. */
   #laterMs = 0;
-  /** Streams without a first word. */
+  /** The number of streams that have not produced their first token. */
   #awaited = 0;
   #begunAt = 0;
   #measuredMs = 0;
@@ -57,7 +59,7 @@ export class Server {
     this.cache = new PrefixIndex(cacheBlocks);
   }
 
-  /** For one block that is not cached. */
+  /** The prefill time of one uncached block, in milliseconds. */
   get blockMs(): number {
     return this.#measuredWork === 0 ? BLOCK_MS : this.#measuredMs / this.#measuredWork;
   }
@@ -67,19 +69,19 @@ export class Server {
   }
 
   /**
-   * ms until a request of so many blocks would have its first word. Every answer that is being written slows the others down: it counts
-   * as a block, else short prompts would all go to whoever is a little faster.
+   * The predicted time to first token for a prompt, in milliseconds. Each running request slows the others and counts as one
+   * block; otherwise all short prompts would go to a server that is only slightly faster.
    */
   cost(blocks: readonly number[], now: number): number {
     const unread = blocks.length - this.cache.held(blocks);
     const waitMs = this.#freeAt - now;
-    // A first word that is late will be late by as much again: who hangs must not look idle.
+    // Assume that an overdue first token takes as long again, so that a hung server does not look idle.
     const expectedMs = waitMs < 0 ? (this.#awaited > 0 ? -waitMs : 0) : waitMs;
     return expectedMs + (unread + this.running) * this.blockMs;
   }
 
   send({ blocks, isStream }: inference.Ask, now: number): Reading {
-    const work = blocks.length - this.cache.held(blocks) + 1; // the first word is work too
+    const work = blocks.length - this.cache.held(blocks) + 1; // the first token counts as one block
     this.cache.touch(blocks);
     this.running += 1;
     this.#awaited += isStream ? 1 : 0;
@@ -87,7 +89,10 @@ export class Server {
     return { at: now, work, dueAt: this.#freeAt - this.#laterMs, isAwaited: isStream };
   }
 
-  /** Only the first word of a stream tells how long the reading took: since it could begin. */
+  /**
+   * Updates the speed and the backlog when a response starts. Only streams show the prefill time, which counts from the later of
+   * the request's arrival and the previous first token.
+   */
   begun(reading: Reading, now: number): void {
     if (!reading.isAwaited) return;
     this.#measuredMs = this.#measuredMs * MEMORY + (now - Math.max(reading.at, this.#begunAt));
@@ -100,7 +105,7 @@ export class Server {
     reading.isAwaited = false;
   }
 
-  /** `isRead`: false where it will not read the rest. */
+  /** Records the end of a request. `isRead` is false if its prompt was not prefilled, so that its work leaves the backlog. */
   ended(reading: Reading, isRead: boolean): void {
     this.running -= 1;
     if (!isRead) this.#freeAt -= reading.work * this.blockMs;

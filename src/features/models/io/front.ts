@@ -1,9 +1,9 @@
 /**
- * One address for several model servers that speak as OpenAI's do. Requests and answers are passed on as they are, streams piece by piece;
- * which server gets which request is decided by whoever is handed in. An answer that did not begin may come from another server; one that
- * began is never told twice. Keys go to the server and nowhere else. Cannot hold more than its bounds, whoever asks.
+ * The HTTP reverse proxy in front of several OpenAI-compatible model servers. Requests and responses pass through unchanged,
+ * streams chunk by chunk, and the injected `Routing` picks the server. A request is retried on another server only before the
+ * first byte of its response. API keys go only to the model servers, and buffered request bodies are bounded.
  *
- *   caller ──▶ body read ──▶ routing ──▶ server ──▶ first byte ──▶ caller        Whoever goes away takes the other side with him.
+ *   caller ──▶ body read ──▶ routing ──▶ server ──▶ first byte ──▶ caller        If one side disconnects, the other is closed.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { inference } from '../contracts/index.ts';
@@ -18,20 +18,20 @@ import { routeOf, serverNames } from './server-url.ts';
 import { count, emptyTally, serverSamples, type Tally } from './tally.ts';
 import { UsageReader } from './usage.ts';
 
-/** One request, until it is answered. */
+/** A request in progress. */
 export interface Call extends inference.Ask {
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Buffer;
   readonly response: ServerResponse;
   readonly at: number;
-  /** False where only the tokenizer runs, so that the tokens in the response are no usage. */
+  /** False for a route that only runs the tokenizer, whose token counts are not usage. */
   readonly usesModel: boolean;
-  /** Ends what its server has of it. */
+  /** Aborts the request at its server, or removes it from the queue. */
   cut: (why: string) => void;
 }
 
-/** Decides; sends nothing itself. */
+/** The routing decisions, without I/O. `Router` implements and documents these methods. */
 export interface Routing extends Budgeted {
   ask(call: Call): void;
   next(now: number): inference.Step<Call> | null;
@@ -43,42 +43,45 @@ export interface Routing extends Budgeted {
 }
 
 export interface FrontOptions {
-  /** Without `/v1`. */
+  /** The servers' base URLs, without `/v1`. */
   readonly servers: readonly URL[];
   readonly routing: Routing;
   readonly blocksOf: (parts: readonly string[]) => readonly number[];
   readonly metrics: Metrics;
   readonly port: number;
   readonly host: string;
-  /** Each server is asked so often how it is, and has so long to answer. */
+  /** The interval and the timeout of health checks, in milliseconds. */
   readonly lookMs: number;
-  /** null: requests are admitted without regard to the KV cache. */
+  /** KV-cache admission control, or null to turn it off. */
   readonly kv: KvOptions | null;
 }
 
-const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen pictures
-const HELD_BYTES_MAX = 512 * 2 ** 20; // of all requests together: each is kept until it is answered
+const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
+const HELD_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each is buffered until it is answered
 const REQUESTS_PER_SECOND = 2_000;
-const ARRIVAL_MS_MAX = 60_000; // for a request to come in whole
-const BEGIN_MS_MAX = 600_000; // a long answer that comes as a whole; servers that are silent altogether are found by looking
-const PAUSE_MS_MAX = 120_000; // in the middle of an answer
-const REST_MS = 1_000; // for who is busy and does not say how long
+const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
+const BEGIN_MS_MAX = 600_000; // until the first byte; long for unstreamed responses, and health checks find dead servers
+const PAUSE_MS_MAX = 120_000; // the longest pause within a response
+const REST_MS = 1_000; // the wait after a busy response without Retry-After
 const REST_MS_MAX = 30_000;
-const MINUTE_MS = 60_000; // that quantiles cover
-const TURN_MS = 250; // what only time changes is looked at so often: a server has rested
-/** Nothing was sent: there is nobody. */
+const MINUTE_MS = 60_000; // the window of the latency quantiles
+const TURN_MS = 250; // how often routing runs without an event, for example to notice that a wait has ended
+/** Error codes that mean that the server is unreachable and nothing was sent. */
 const ABSENT: ReadonlySet<string> = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EHOSTDOWN']);
-/** Of one connection, or set by whoever sends. Without `accept-encoding` answers come as text, so that their tokens can be counted. */
+/**
+ * Headers that are not forwarded: hop-by-hop ones, those that the sender sets, and the proxy's own. Without `accept-encoding`,
+ * responses are uncompressed, so their token counts can be read.
+ */
 const OWN_HEADERS =
   /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding|x-skein-(client|bid))$/;
 
 export interface ModelFront extends HealthServer {
-  /** In the order of the servers, as are the tallies. */
+  /** The servers' display names. Like `tallies`, they are in the order of the servers. */
   readonly names: readonly string[];
   readonly tallies: readonly Readonly<Tally>[];
-  /** Requests that no server had. */
+  /** The number of requests that were rejected without being served. */
   refused(): number;
-  /** Takes nothing new; ends when all that it has is answered. */
+  /** Stops accepting requests, and resolves when the accepted ones have finished. */
   drain(): Promise<void>;
 }
 
@@ -93,7 +96,7 @@ export async function serveModels(options: FrontOptions): Promise<ModelFront> {
     bodyBytesMax: BODY_BYTES_MAX,
     requestMsMax: ARRIVAL_MS_MAX,
     requestsPerSecond: REQUESTS_PER_SECOND,
-    credentialOf: () => undefined, // keys are for the model servers to check
+    credentialOf: () => undefined, // the model servers check API keys
     refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
   };
   const server = createGuardedServer(guard, (request, response) => front.answer(request, response));
@@ -160,7 +163,7 @@ class Front {
     void this.#take(path, request, response);
   }
 
-  /** Asks each server how it is, without a key. */
+  /** Checks the health and the models of each server, without an API key. */
   async look(): Promise<void> {
     await Promise.all(
       this.#options.servers.map(async (server, i) => {
@@ -179,7 +182,7 @@ class Front {
     return picture.flatMap(({ state, kvBudget }, i) => (state !== 'down' && kvBudget === undefined ? this.names[i]! : []));
   }
 
-  /** Does what the routing says is to be done. */
+  /** Performs all steps that the routing has ready. */
   turn(): void {
     for (let step; (step = this.#routing.next(performance.now())) !== null;) {
       const { ask: call } = step;
@@ -212,7 +215,7 @@ class Front {
     let bytes = 0;
     response.once('close', () => (this.#heldBytes -= bytes));
     try {
-      // What is refused before it is read is still read: else the caller hears of a broken connection, not of the refusal.
+      // Drain a rejected body, or the caller would see a broken connection instead of the error response.
       for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
         bytes += chunk.length;
         this.#heldBytes += chunk.length;
@@ -221,7 +224,7 @@ class Front {
         chunks.push(chunk);
       }
     } catch {
-      return; // whoever asked went away
+      return; // the client disconnected
     } finally {
       request.resume();
     }
@@ -254,7 +257,7 @@ class Front {
       at,
       cut: () => {
         this.#routing.ended(call, 'left', performance.now());
-        queueMicrotask(() => this.turn()); // a server may have been kept for it
+        queueMicrotask(() => this.turn()); // a server may have been reserved for this request
       },
     };
     response.once('close', () => {
@@ -272,8 +275,9 @@ class Front {
     const usage = new UsageReader();
     const waiting = call.cut;
     let isBegun = false;
+    // `asked`: in progress at this server. `told`: its end was reported to the routing. `moved`: queued for another server.
     let state: 'asked' | 'told' | 'moved' = 'asked';
-    /** True: the request waits for another server, and this one has no more to do with it. */
+    /** Reports the end at this server. Returns true if the request was queued again for another server. */
     const end = (how: inference.End, restMs?: number): boolean => {
       tally[how] += 1;
       state = this.#routing.ended(call, how, performance.now(), restMs) ? 'moved' : 'told';
@@ -283,12 +287,12 @@ class Front {
     };
     const broken = (why: string, how: inference.End = 'failed'): void => {
       if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
-      if (isBegun) response.destroy(); // a clean end would pass for a whole answer
+      if (isBegun) response.destroy(); // a clean end would look like a complete response
       else refuse(response, 502, `${name} did not respond: ${why}`);
     };
     const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
     const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
-    // A connection of its own: one that the server closes just when it is used again looks like a server that failed.
+    // Use a new connection: a kept-alive one that the server closes just as it is reused would look like a server failure.
     const outgoing = send(routeOf(server, call.path), {
       method: 'POST',
       headers,
@@ -300,17 +304,17 @@ class Front {
     );
     outgoing.setTimeout(BEGIN_MS_MAX, () => call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : BEGIN_MS_MAX) / 1000} s`));
     outgoing.on('response', (incoming) => {
-      incoming.on('error', () => {}); // `close` comes too
+      incoming.on('error', () => {}); // handled by `close`, which follows
       const { statusCode: status = 502, headers: answered } = incoming;
       const restMs = retryAfterMs(answered);
       const isBusy = status === 429 || (status === 503 && restMs !== null);
-      // 501 says that the server was started without this route, not that it is failing.
+      // A 501 means that the server was started without this route, not that it is failing.
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
         end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? REST_MS, REST_MS_MAX))
       )
         return void outgoing.destroy();
-      // Not before the first piece: until then another server can still take over.
+      // Send the headers only with the first chunk. Until then another server can still take over.
       const begin = (): void => {
         if (isBegun) return;
         isBegun = true;
@@ -331,7 +335,7 @@ class Front {
         if (!incoming.complete) return broken('the connection closed early');
         begin();
         response.end();
-        if (state !== 'asked') return; // an error that was passed on
+        if (state !== 'asked') return; // an error response that was forwarded, and is already counted
         end('done');
         if (call.usesModel) count(tally, usage, held / Math.max(1, call.blocks.length));
       });
@@ -376,7 +380,7 @@ function kept(headers: IncomingMessage['headers']): Record<string, string | stri
   );
 }
 
-/** As OpenAI's errors are written: clients show `message`. */
+/** Sends an error in OpenAI's format, whose `message` clients display. */
 function refuse(response: ServerResponse, status: number, message: string, code?: string): void {
   if (response.headersSent || response.destroyed) return;
   const body = {

@@ -5,9 +5,9 @@ import type { Prompt } from './prompt.ts';
 import { TokenCounter } from './token-counter.ts';
 
 export interface KvOptions {
-  /** Tokens for each server, or `auto` to read them from it. */
+  /** The budget of each server in tokens, or `auto` to read it from the server. */
   readonly budgets: readonly (number | 'auto')[];
-  /** By client name. */
+  /** The market weights, by client name. */
   readonly weights: ReadonlyMap<string, number>;
 }
 
@@ -31,7 +31,9 @@ export class KvAdmission {
     for (const [i, budget] of budgets.entries()) if (budget !== 'auto') routing.setBudget(i, budget);
   }
 
-  /** A server may have been restarted with another size. If it does not answer, its last budget stays. */
+  /**
+   * Reads a server's budget again, since it may have restarted with another size. If it does not answer, its last budget stays.
+   */
   async refresh(server: number, timeoutMs: number): Promise<void> {
     const tokens = (await this.#capacities[server]?.read(timeoutMs)) ?? null;
     if (tokens !== null) this.#routing.setBudget(server, tokens);

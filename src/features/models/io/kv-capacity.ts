@@ -14,14 +14,14 @@ const SOURCES: readonly Source[] = [
 
 export class KvCapacity {
   readonly #server: URL;
-  /** The one that answered last comes first. */
+  /** The endpoints to try, starting with the one that answered last time. */
   #sources = SOURCES;
 
   constructor(server: URL) {
     this.#server = server;
   }
 
-  /** In tokens; null if the server does not report it. */
+  /** Returns the size in tokens, or null if the server does not report it. */
   async read(timeoutMs: number): Promise<number | null> {
     const signal = AbortSignal.timeout(timeoutMs);
     for (const source of this.#sources) {
@@ -42,7 +42,9 @@ function valueAt(json: string, ...keys: readonly string[]): unknown {
   return keys.reduce<unknown>((value, key) => (value as Record<string, unknown> | undefined)?.[key], JSON.parse(json));
 }
 
-/** Of the first engine, because one request cannot use the cache of several. */
+/**
+ * Parses the cache size from vLLM's metrics. Only the first engine counts, because one request cannot use the cache of several.
+ */
 function vllmTokens(metrics: string): number {
   const labels = /^vllm:cache_config_info(\{.*)$/m.exec(metrics)?.[1] ?? '';
   const label = (name: string): number => Number(new RegExp(`[{,]${name}="(\\d+)"`).exec(labels)?.[1] ?? 0);

@@ -1,4 +1,4 @@
-/** `GET /v1/models` of one server, and of several as if they were one. */
+/** Fetches `GET /v1/models` from the model servers, and merges their lists into the proxy's response. */
 import { unescape } from 'node:querystring';
 import { routeOf } from './server-url.ts';
 
@@ -7,16 +7,16 @@ interface Model {
 }
 
 export interface ModelsAnswer {
-  /** null: it did not answer. */
+  /** The HTTP status, or null if the server did not answer. */
   readonly status: number | null;
   readonly body: unknown;
-  /** null: it did not say. */
+  /** The listed models, or null if the response has no list. */
   readonly models: readonly Model[] | null;
 }
 
-const MODELS_MAX = 10_000; // of one server: adapters count as models
+const MODELS_MAX = 10_000; // per server; LoRA adapters count as models
 
-/** `headers` carry the key, where there is one. */
+/** Fetches a server's model list. `headers` carry the caller's API key, if there is one. */
 export async function askModels(
   server: URL,
   headers: Readonly<Record<string, string | string[]>>,
@@ -42,7 +42,7 @@ function isModel(value: unknown): value is Model {
   return typeof value === 'object' && value !== null && typeof (value as Partial<Model>).id === 'string';
 }
 
-/** Each model once, as the first server describes it. Where none told its models, what the first one said instead. */
+/** Lists each model once, as the first server describes it. If no server returned a list, forwards the first response instead. */
 export function mergeModels(answers: readonly ModelsAnswer[]): { readonly status: number; readonly body: unknown } {
   if (answers.some(({ models }) => models !== null)) {
     const data = new Map<string, Model>();

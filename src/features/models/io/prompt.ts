@@ -1,6 +1,6 @@
 /**
- * The routes that are forwarded, and what the model reads of a request, in the order in which servers put it before the model: the part
- * that a prompt cache can know. The request itself is passed on as it came.
+ * The routes that the model proxy forwards, and how it extracts the prompt from a request for cache-aware routing. The prompt's
+ * parts are in the order in which servers feed them to the model. The request itself is forwarded unchanged.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -9,7 +9,7 @@ import { unescape } from 'node:querystring';
 interface Route {
   /** `counts`: only the tokenizer runs. `reads`: the model reads the input. `generates`: it also writes a response. */
   readonly kind: 'counts' | 'reads' | 'generates';
-  /** Fields of the body: templates put the tools before the conversation. */
+  /** The body fields that form the prompt, in order. Chat templates put the tools before the conversation. */
   readonly fields: readonly string[];
 }
 
@@ -43,18 +43,18 @@ export interface Prompt {
   readonly model: string;
   /** JSON texts, one for each message or tool. */
   readonly parts: readonly string[];
-  /** Who asks: a hash of the key, the `user` and the client name that came with it. */
+  /** Identifies the caller for fair queueing: a hash of its API key and `client`. */
   readonly caller: string;
-  /** From `x-skein-client`, which may be percent-encoded, else `user`. */
+  /** The client's name: the `x-skein-client` header, which may be percent-encoded, or else the `user` field. */
   readonly client: string;
   readonly isStream: boolean;
-  /** Its inputs are separate sequences, which need not be in the cache together. */
+  /** Whether its inputs are separate sequences, which need not be in the cache together. */
   readonly isBatch: boolean;
-  /** The most that the response may have. */
+  /** The maximum number of tokens in the response. */
   readonly outputTokens: number;
 }
 
-/** null: the body is no JSON object. */
+/** Extracts the prompt from a request. Returns null if the body is not a JSON object. */
 export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffer): Prompt | null {
   const { kind, fields } = ROUTES.get(path)!;
   let request: Readonly<Record<string, unknown>>;
@@ -62,10 +62,10 @@ export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffe
   try {
     request = JSON.parse(body.toString('utf8')) as typeof request;
     if (typeof request !== 'object' || request === null || Array.isArray(request)) return null;
-    // One text for each message: all of it at once would be a second copy of the whole conversation.
+    // Serialize each message separately: one string would be a second copy of the whole conversation.
     parts = fields.flatMap((field) => [request[field] ?? []].flat().map((part) => JSON.stringify(part)));
   } catch {
-    return null; // also where it is so deep that it cannot be written again
+    return null; // also for JSON that is nested too deeply to serialize again
   }
   const { model, user, stream } = request;
   const batch = batchSizeOf(fields, request);
@@ -91,7 +91,7 @@ export function bidOf(headers: IncomingHttpHeaders): number | null {
   return /^\d{1,15}(?:\.\d+)?$/.test(text) ? Number(text) : null;
 }
 
-/** 0 unless the request has a list of prompts. A list with token ids is one prompt. */
+/** The number of prompts in a batch request, otherwise 0. A list of token ids is a single prompt. */
 function batchSizeOf(fields: readonly string[], request: Readonly<Record<string, unknown>>): number {
   const list = BATCH_FIELDS.map((field) => fields.includes(field) && request[field]).find(Array.isArray) ?? [];
   return list.some((each) => typeof each === 'number') ? 0 : list.length;

@@ -2,7 +2,7 @@
 import type { inference } from '../contracts/index.ts';
 import type { UsageReader } from './usage.ts';
 
-/** Requests by how they ended at this server, and tokens as it counted them. */
+/** The requests of one server by outcome, and the token counts that it reported. */
 export interface Tally {
   /** Requests that completed. */
   done: number;
@@ -28,7 +28,7 @@ export function emptyTally(): Tally {
   return { done: 0, failed: 0, gone: 0, busy: 0, left: 0, promptTokens: 0, cachedTokens: 0, expectedTokens: 0, uncounted: 0 };
 }
 
-/** `expected`: the share of the prompt that should have been cached. */
+/** Adds a response's token usage to the tally. `expected` is the share of the prompt that the router assumed to be cached. */
 export function count(tally: Tally, reader: UsageReader, expected: number): void {
   const usage = reader.usage();
   if (usage === null) {

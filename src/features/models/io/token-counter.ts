@@ -25,7 +25,10 @@ export class TokenCounter {
     this.#servers = servers;
   }
 
-  /** `candidates`: the servers that are up and have the model. `headers` carry the caller's key. */
+  /**
+   * Counts the tokens of a request. `candidates` are the servers that are up and have the model. `headers` carry the caller's
+   * key.
+   */
   async count(prompt: Prompt, candidates: readonly number[], headers: Headers): Promise<TokenNeed> {
     if (prompt.kind === 'counts') return { tokens: 0, tokensMin: 0 };
     const { text, media, ids } = contentOf(prompt.parts);
@@ -60,7 +63,7 @@ export class TokenCounter {
       const { tokens } = (response.ok ? JSON.parse(answer) : {}) as { readonly tokens?: unknown };
       return Array.isArray(tokens) ? tokens.length : null;
     };
-    // llama.cpp closes kept connections without notice, so a request that fails at once is sent again.
+    // llama.cpp closes kept-alive connections without notice, so retry once after a network error.
     return send()
       .catch((error: unknown) => (error instanceof TypeError ? send() : null))
       .catch(() => null);

@@ -1,13 +1,14 @@
 /**
- * Finds in an answer that passes by how many tokens its server counted, stream or not, in constant memory. Only keys are found: in what a
- * model wrote quotes are escaped. Streams may count again and again; the last count is the sum.
+ * Extracts the token usage from a model server's response, streamed or not, as it passes through, in constant memory. The pattern
+ * matches only JSON keys, because quotes in generated text are escaped. A stream may report usage repeatedly; the last report is
+ * the total.
  */
 const COUNT = /"(prompt_tokens|input_tokens|cached_tokens|cache_read_input_tokens)"\s*:\s*(\d{1,15})/g;
-const OVERLAP = 80; // longer than a key with its number: one may come in two pieces
+const OVERLAP = 80; // characters kept from the previous chunk, in case a key and its number are split
 
 export interface Usage {
   readonly prompt: number;
-  /** null: the server counts prompts, but does not say what it had of them. */
+  /** The cached prompt tokens, or null if the server does not report them. */
   readonly cached: number | null;
 }
 
@@ -21,9 +22,9 @@ export class UsageReader {
     this.#before = text.slice(-OVERLAP);
   }
 
-  /** null: it said nothing. Streams often say it only when the request asks (`stream_options: { include_usage: true }`). */
+  /** Returns null if the response reported no usage. Streams often need `stream_options: { include_usage: true }` for that. */
   usage(): Usage | null {
-    const apart = this.#found.get('cache_read_input_tokens'); // /v1/messages counts these beside the others
+    const apart = this.#found.get('cache_read_input_tokens'); // /v1/messages reports these separately from `input_tokens`
     const prompt = this.#found.get('prompt_tokens') ?? this.#found.get('input_tokens');
     if (prompt === undefined) return null;
     return apart === undefined

@@ -1,7 +1,7 @@
 /**
- * Many files in one, as `tar` lists and unpacks it, in one form only: plain files in the order of their names, then a manifest that
- * carries its own hash in its name and those of all others in its text. So every byte follows from what was written, and a file that
- * differs in one is refused. Nothing is compressed: what comes out is never larger than the file. Knows no meaning of a name.
+ * Reads and writes the backup archive, a strict subset of the tar format: regular files sorted by name, then a manifest. The
+ * manifest has its own hash in its name and the hashes of all other files in its text. Every byte is therefore determined, and an
+ * archive that differs in any byte is rejected. There is no compression, so the extracted size never exceeds the archive's.
  *
  *   header 512 B · content · zeros up to 512 │ ... │ manifest-<sha256>.json │ 1024 zeros
  */
@@ -15,9 +15,9 @@ import { type Draft, draftBeside } from '../../../runtime/embedded/temporary-fil
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
-const OCTAL_MAX = 8 ** 11; // beyond it the size is binary, as tar of GNU and BSD have it
-export const PARTS_MAX = 500_000; // some thousand runs with all that their agents printed
-const MANIFEST_BYTES_MAX = 128 * 1024 * 1024; // so many lines of 250 bytes
+const OCTAL_MAX = 8 ** 11; // larger sizes are stored in binary, as in GNU and BSD tar
+export const PARTS_MAX = 500_000; // a few thousand runs with all their agents' output
+const MANIFEST_BYTES_MAX = 128 * 1024 * 1024; // `PARTS_MAX` entries of 250 bytes
 
 export interface Part {
   readonly path: string;
@@ -26,17 +26,17 @@ export interface Part {
   readonly sha256: string;
 }
 
-/** It was cut or changed, or is something else. */
+/** The archive is truncated, modified or not a backup. */
 export class ArchiveError extends Error {
   override readonly name = 'ArchiveError';
   readonly code = 'damaged';
   readonly retryable = false;
 }
 
-/** Null: no header can hold this name. */
+/** Builds the ustar header of a file. Returns null if the name does not fit. */
 function headerOf(path: string, bytes: number): Buffer | null {
   const whole = Buffer.from(path);
-  // Where it is too long, what stands before a slash goes into a field of its own.
+  // A name of over 100 bytes is split at a slash, and its first part goes into the prefix field.
   const cut = whole.length <= 100 ? -1 : whole.indexOf('/', whole.length - 101);
   if (whole.length > 100 && (cut < 1 || cut > 155)) return null;
   const header = Buffer.alloc(BLOCK);
@@ -70,7 +70,7 @@ export class ArchiveWriter {
     this.#file = file;
   }
 
-  /** Written beside `path`, for its owner alone, and put there when it is whole. */
+  /** Starts a temporary file beside `path` that only its owner can read. `finish` moves it into place. */
   static async open(path: string): Promise<ArchiveWriter> {
     const draft = draftBeside(path);
     try {
@@ -81,7 +81,10 @@ export class ArchiveWriter {
     }
   }
 
-  /** In the order of names, by code units. Null: no header holds this name. A file that grows meanwhile is taken as long as it was. */
+  /**
+   * Adds a file from a path or from bytes. Calls must be sorted by name, in code units. Returns null if the name is too long. A
+   * file that grows meanwhile is archived at its initial size.
+   */
   async add(path: string, from: string | Uint8Array): Promise<Part | null> {
     const before = this.#parts.at(-1);
     if (before !== undefined && before.path >= path) throw new Error(`${path} comes after ${before.path}`);
@@ -91,7 +94,10 @@ export class ArchiveWriter {
     return part;
   }
 
-  /** What `says` and all parts go into the manifest; from then on the file is there, whole. Rejects with EEXIST where there is one. */
+  /**
+   * Writes the manifest, made of `says` and the list of parts, and moves the archive into place. Rejects with EEXIST if the file
+   * exists.
+   */
   async finish(says: object): Promise<{ readonly bytes: number; readonly sha256: string }> {
     const text = Buffer.from(JSON.stringify({ ...says, parts: this.#parts }));
     const sha256 = createHash('sha256').update(text).digest('hex');
@@ -103,7 +109,7 @@ export class ArchiveWriter {
     return { bytes: this.#bytes, sha256 };
   }
 
-  /** Never over another file, where the disk knows links; a stick for all systems knows none. */
+  /** Uses a hard link, which never overwrites a file. Falls back to a rename on file systems without links, such as FAT. */
   async #place(): Promise<void> {
     try {
       await link(this.#draft.path, this.#path);
@@ -115,7 +121,7 @@ export class ArchiveWriter {
     await syncPath(dirname(this.#path));
   }
 
-  /** Leaves nothing behind. */
+  /** Deletes the unfinished archive. */
   async abandon(): Promise<void> {
     await this.#file.close().catch(() => {});
     this.#draft.remove();
@@ -147,14 +153,14 @@ export class ArchiveWriter {
   }
 }
 
-/** An archive from anybody: nothing of it is believed before it was compared. */
+/** Reads an untrusted archive. All content is checked against its hash. */
 export class Archive {
   readonly parts: readonly Part[];
-  /** As `finish` was told; checked by its hash, and by nobody who reads it yet. */
+  /** The manifest fields that were passed to `finish`. Their hash is verified, but the caller must validate their shape. */
   readonly says: Readonly<Record<string, unknown>>;
   readonly sha256: string;
   readonly #file: FileHandle;
-  /** By name, with the byte at which its content begins. */
+  /** The parts by name, with the offset of their content. */
   readonly #known: ReadonlyMap<string, Part & { readonly start: number }>;
 
   private constructor(
@@ -169,7 +175,7 @@ export class Archive {
     this.sha256 = sha256;
   }
 
-  /** Reads headers and manifest. Throws `ArchiveError`. */
+  /** Reads the headers and the manifest. Throws `ArchiveError`. */
   static async open(path: string): Promise<Archive> {
     const file = await open(path, 'r');
     try {
@@ -215,14 +221,16 @@ export class Archive {
     return this.#file.close();
   }
 
-  /** A small part. Throws `ArchiveError` where it is not what was written. */
+  /** Reads a small part into memory. Throws `ArchiveError` if it does not match its hash. */
   async read(path: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     await this.#each(path, async (chunk) => void chunks.push(Uint8Array.from(chunk)));
     return Buffer.concat(chunks);
   }
 
-  /** Into a new file below `directory`; on the disk after `flushed`. Throws `ArchiveError`; then what is there is worth nothing. */
+  /**
+   * Extracts a part to a new file below `directory`, which is durable after `flushed`. After an `ArchiveError`, discard the file.
+   */
   async extract(path: string, directory: string): Promise<void> {
     const target = join(directory, path);
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
@@ -250,7 +258,7 @@ export class Archive {
   }
 }
 
-/** So many bytes from there on, in portions that are overwritten by the next. */
+/** Yields `bytes` bytes from the offset `start`. The buffer is reused, so each chunk is valid only until the next. */
 async function* chunksOf(file: FileHandle, path: string, start: number, bytes: number): AsyncGenerator<Uint8Array> {
   const chunk = Buffer.allocUnsafe(Math.min(CHUNK, bytes));
   for (let done = 0; done < bytes;) {
@@ -269,7 +277,7 @@ async function blockAt(file: FileHandle, at: number, size: number): Promise<Buff
   return block;
 }
 
-/** Only what the writer writes: a link, a directory, an owner or a date would be another header. */
+/** Parses a header, and accepts only what the writer would produce: no links, directories, owners or dates. */
 function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
   const text = (from: number, length: number): string => header.toString('utf8', from, from + length).split('\x00')[0]!;
   const prefix = text(345, 155);
@@ -296,7 +304,7 @@ function parsed(text: Buffer): { readonly parts?: unknown } | null {
   }
 }
 
-/** Everything below a directory is on the disk. Linux does that at once; one file after the other takes a minute for twenty thousand. */
+/** Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one by one takes a minute. */
 export async function flushed(directory: string): Promise<void> {
   const wish = { cwd: '/', env: { PATH: process.env.PATH ?? '' }, timeoutMs: 600_000, keepBytes: 1000, outputBytesMax: 1000 };
   if (process.platform === 'linux' && (await direct(['sync', '-f', directory], wish)).exitCode === 0) return;

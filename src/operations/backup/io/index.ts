@@ -1,4 +1,4 @@
-/** One file that holds a home: what goes into it, how it is written and read, and what makes a copy safe beside its original. */
+/** The I/O of backups: which files of a state directory are included, the archive format, and safe copies of databases. */
 export { Archive, ArchiveError, ArchiveWriter, flushed, type Part } from './archive.ts';
 export { beginNewLife, copyDatabase } from './new-life.ts';
 export { type Found, type PartKind, partKind, partsIn } from './parts.ts';

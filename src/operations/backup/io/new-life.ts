@@ -1,22 +1,27 @@
 /**
- * Copies of the databases of a home, and what makes a copy safe beside a living original. A host names its messages by its incarnation,
- * which counts how often it was opened; the original may have been opened again since the copy was made. So a copy goes on at a number
- * that no host reaches by being opened: the seconds since 1970. The same holds for the tokens of leases and the places of agents.
- * What the copy says of processes, sockets and members is of the original, and goes.
+ * Copies the SQLite databases of a state directory, and makes a restored copy safe to run beside its original.
+ *
+ * A host's message ids contain its incarnation number, which counts its openings, and the original may have been reopened since
+ * the backup. A restored copy therefore continues from a number that no host reaches by counting: the seconds since 1970. Lease
+ * tokens and coordination store revisions are raised in the same way. The original's process, socket and member entries are
+ * deleted.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { readFrom, storeError } from '../../../runtime/embedded/store/index.ts';
 import { transaction } from '../../../runtime/embedded/transaction.ts';
 
-/** As of one moment, beside whoever writes; what was deleted in the original is not in the copy. Throws `StoreError`. */
+/** Copies a consistent snapshot of a database that may be in use. Deleted data is not copied. Throws `StoreError`. */
 export function copyDatabase(path: string, to: string): void {
   readFrom(path, (database) => {
-    database.exec('COMMIT'); // a copy is a reading of its own
+    database.exec('COMMIT'); // VACUUM INTO cannot run inside a transaction
     database.prepare('VACUUM INTO ?').run(to);
   });
 }
 
-/** `life`: seconds since 1970. Throws `StoreError`, also for a file that holds more than tables. */
+/**
+ * Raises the counters of a restored database to `life`, in seconds since 1970, and clears its process entries. Throws
+ * `StoreError`, also if the database has views or unknown triggers.
+ */
 export function beginNewLife(path: string, life: number): void {
   let database: DatabaseSync | null = null;
   try {
@@ -31,7 +36,7 @@ export function beginNewLife(path: string, life: number): void {
       if (!has('entry')) return;
       database!.exec("DELETE FROM entry WHERE key = 'hub' OR key LIKE 'member/%'");
       database!.prepare(LEASES).run(life);
-      // Revisions go on from the newest row, and each place of an agent is one.
+      // Revisions continue from the newest row, and each placement of an agent is a revision, so this raises those too.
       database!.prepare(REVISION).run(life);
     });
   } catch (error) {
@@ -41,7 +46,7 @@ export function beginNewLife(path: string, life: number): void {
   }
 }
 
-/** Of a record that only grows. */
+/** The only trigger that is allowed: one that keeps a table append-only. */
 const GUARD = /^CREATE TRIGGER \w+ BEFORE (?:UPDATE|DELETE) ON \w+ BEGIN SELECT raise\(ABORT, '[^']*'\); END$/;
 const STORE = 'UPDATE host SET incarnation = max(incarnation, ?), pid = NULL, started = NULL';
 const REVISION = `

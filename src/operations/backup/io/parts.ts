@@ -1,13 +1,18 @@
 /**
- * What lies in a home, `.skein/`, and what becomes of it in a backup. One list for both ways: what a backup takes is what a restore
- * lets in, so that no file of a stranger gets a place that nobody knows. Whoever keeps a new file in a home gives it a line here.
+ * Classifies the files of a state directory (`.skein/`) for backup and restore. Both use this one list, so a restore accepts only
+ * the paths that a backup would include. A feature that adds a file to the state directory must add a pattern here.
  */
 import { type Dirent, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
 /**
- * store: a ledger with its records. database: shared by processes, written while they run. blob: named by its hash. secret: a private
- * key, never open in a backup. soft: made anew by whoever needs it.
+ * How a backup treats a file.
+ * - `store`: a ledger with its records.
+ * - `database`: a database that running processes share and write.
+ * - `file`: copied as it is.
+ * - `blob`: a file that is named by its hash.
+ * - `secret`: a private key, which is only ever backed up encrypted.
+ * - `soft`: left out, and recreated when it is needed.
  */
 export type PartKind = 'store' | 'database' | 'file' | 'blob' | 'secret' | 'soft';
 
@@ -30,31 +35,31 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
-  ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
+  ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
   ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
-  ['soft', /\/socket-directory$/], // of an open host
+  ['soft', /\/socket-directory$/], // belongs to a running host
   [
     'soft',
     /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|cluster\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|checkouts\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,
   ],
 ];
 
-/** Null: nobody knows such a file. */
+/** The kind of the file at this relative path, or null if it is unknown. */
 export function partKind(path: string): PartKind | null {
-  // Of `policy` and of jobs any name will do; what would leave its directory, or hide in it, is none.
+  // The patterns for `policy` and jobs match any name, so first reject path traversal, control characters and backslashes.
   if (path.split('/').some((name) => name === '' || name === '.' || name === '..') || /[\p{Cc}\\]/u.test(path)) return null;
   return PARTS.find(([, pattern]) => pattern.test(path))?.[0] ?? null;
 }
 
 export interface Found {
-  /** From the home, with slashes. */
+  /** Relative to the state directory, with forward slashes. */
   readonly path: string;
-  /** Null also for what is no file: a link, a socket. */
+  /** Null for an unknown file, and for anything that is not a regular file, such as a link or a socket. */
   readonly kind: PartKind | null;
 }
 
-/** In the order of names, by code units. `below`: of this directory in it alone. */
+/** Lists the files of a state directory, or only those in its subdirectory `below`, sorted by code units. */
 export function partsIn(home: string, below = ''): readonly Found[] {
   const entries: readonly Dirent[] = readdirSync(join(home, below), { recursive: true, withFileTypes: true });
   const found = entries.flatMap((entry): Found[] => {
