@@ -1,4 +1,7 @@
-/** Dead letters: finding one, planning its retry, and settling many. */
+/**
+ * Operations on dead letters (messages that could not be processed): finding one, planning its retry, and retrying or dropping
+ * many.
+ */
 import type { DeadLetter } from '../core/contracts/host.ts';
 import { type Json, messageOf } from '../core/kernel/index.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
@@ -6,16 +9,18 @@ import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
 
 export interface LetterQuery {
-  /** Null: every host, and the newest run. */
+  /** The host or run to read. Null means every host and the newest run. */
   readonly host: string | null;
-  /** `host` is a word of the user, which must name something. Otherwise it is the exact name of a ledger, or a run number. */
+  /**
+   * True if `host` is user input, which is resolved and must match something. Otherwise it is an exact ledger name or run number.
+   */
   readonly isWord: boolean;
 }
 
 export interface LetterStores {
   /** Names the deployment in errors. */
   readonly place: string;
-  /** In a state directory, what the query names, or else the newest run. */
+  /** In a state directory, the store that the query names, or else the newest run's. */
   readonly main: LetterStore | null;
   readonly hosts: readonly LetterStore[];
   readonly unreadable: readonly string[];
@@ -28,7 +33,7 @@ export interface LetterStore {
   readonly fleet: string | null;
   /** Oldest first. */
   readonly letters: readonly DeadLetter[];
-  /** The whole value of a stored payload. */
+  /** Loads the full value of a payload, which may be stored as a blob. */
   load(stored: Json): Promise<Json>;
   source(): Promise<FleetSource | null>;
   settle(key: string, action: 'retry' | 'drop', how?: SettleOptions): Promise<Outcome<DeadLetterDone>>;
@@ -52,7 +57,7 @@ export interface LetterAddress {
 
 export interface SettledLetters {
   readonly settled: readonly (LetterAddress & { readonly done: DeadLetterDone })[];
-  /** They were no dead letters any more: somebody else, or the retry of their caller, has settled them. */
+  /** Letters that no longer existed: another operator, or a retry of their caller, had already retried or dropped them. */
   readonly gone: readonly LetterAddress[];
   readonly failed: readonly (LetterAddress & { readonly error: string })[];
 }
@@ -61,7 +66,7 @@ export function allStores({ main, hosts }: LetterStores): readonly LetterStore[]
   return main === null ? hosts : [main, ...hosts];
 }
 
-/** The one letter whose key ends with `suffix`. Those of `main` come first. */
+/** Finds the one letter whose key ends with `suffix`, preferring those of `main`. Throws if none or several match. */
 export function findLetter({ place, main, hosts }: LetterStores, suffix: string): FoundLetter {
   const matching = (stores: readonly LetterStore[]): FoundLetter[] =>
     stores.flatMap((store) => store.letters.filter(({ key }) => key.endsWith(suffix)).map((letter) => ({ store, letter })));
@@ -76,7 +81,7 @@ export function findLetter({ place, main, hosts }: LetterStores, suffix: string)
   throw failure('usage', what, `skein dlq list${only === undefined ? '' : ` --run ${only}`}`);
 }
 
-/** What a retry would keep and repeat. Null for a letter that no handler of a fleet or flow has had. */
+/** The steps that a retry would keep and repeat. Null for a letter that never reached a handler of a fleet or flow. */
 export async function planRetry({ store, letter }: FoundLetter, from?: string): Promise<RetryPlan | null> {
   const { retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
   const plan = await retryPlanOf(() => store.source(), store.host, letter, from);

@@ -1,6 +1,6 @@
 /**
- * Where a fleet's state is kept: a state directory, or a PostgreSQL database. Every operating command is a function over this interface,
- * so it behaves alike in both. `test/operations/conformance.ts` holds both implementations to it.
+ * `Deployment` abstracts where a fleet's state is kept: a state directory or a PostgreSQL database. Every operating command is a
+ * function over this interface, so it behaves the same in both. `test/operations/conformance.ts` tests both implementations.
  *
  * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the storage cannot be reached.
  */
@@ -32,7 +32,7 @@ export type Deployment = DirectoryDeployment | PostgresDeployment;
 export interface DirectoryDeployment extends Storage {
   readonly kind: 'directory';
   readonly home: string;
-  /** The runs of its repository. Without one, the list of runs is empty. */
+  /** The coding runs of its repository. Without a repository, the list of runs is empty. */
   runs(): Promise<Fleet>;
 }
 
@@ -47,18 +47,21 @@ export interface PostgresDeployment extends Storage {
   close(): Promise<void>;
 }
 
-/** A `subject` is a word of the user that names a run, a fleet or a host. Null means all. */
+/**
+ * The operations that both kinds of deployment offer. A `subject` is the user's name for a run, a fleet or a host; null means
+ * all.
+ */
 interface Storage {
   readonly halts: HaltControl;
   status(subject: string | null): Promise<Status>;
   health(): Promise<Health>;
   metrics(subject: string | null): Promise<Metrics>;
   flows(): Promise<Flows>;
-  /** Null if `subject` names no fleet or flow, and may be meant as a run or a task. */
+  /** Returns null if `subject` names no fleet or flow, in which case it may name a run or a task. */
   flowLogs(subject: string | null): Promise<FlowLogs | null>;
-  /** Null if it has no such fleet or flow. */
+  /** Returns null if there is no such fleet or flow. */
   fleet(name: string): Promise<StoredFleet | null>;
-  /** `load` has the whole data of at least the requests that `isShown` picks. */
+  /** The approval requests. The full data can be loaded for at least those that `isShown` selects. */
   approvals(isShown: (id: string) => boolean): Promise<StoredApprovals>;
   deadLetters(query: LetterQuery): Promise<LetterStores>;
   ledgers(): Promise<LedgerSource[]>;
@@ -67,7 +70,10 @@ interface Storage {
   explain(subject: string, run: string | null): Promise<Explained>;
   postmortem(subject: string | null, period: Period): Promise<Postmortem>;
   prune(request: PruneRequest): Promise<readonly PrunedHost[]>;
-  /** `mayCreate`: a database in which no fleet has run yet is prepared, and not taken for a mistyped URL. */
+  /**
+   * Calls `use` with the stored policy. With `mayCreate`, a database in which no fleet has run yet is initialized, instead of
+   * being reported as a mistyped URL.
+   */
   withPolicy<T>(use: (policy: StoredPolicy) => Promise<T>, mayCreate?: boolean): Promise<T>;
   backUp(options: Omit<BackupOptions, 'home'>): Promise<BackupReport>;
   restore(options: Omit<RestoreOptions, 'home'>): Promise<RestoreReport>;
@@ -76,11 +82,11 @@ interface Storage {
 export interface HaltControl {
   /** Resolves once every host or node has answered, or after five seconds. */
   order(request: HaltRequest, person: string | undefined): Promise<RecordedHalt>;
-  /** Writes nothing. Most severe first. */
+  /** The active halts, most severe first. Writes nothing. */
   active(): Promise<readonly HaltRow[]>;
   /**
-   * In a cluster, `local` marks those that hold only in the node's state directory. Unless `keepsLocal`, they are first passed on to the
-   * cluster, which gives them new ids.
+   * Lists the halts. In a cluster, `local` marks those that exist only in the node's state directory. Unless `keepsLocal` is set,
+   * these are first copied to the cluster, which gives them new ids.
    */
   list(keepsLocal?: boolean): Promise<readonly (HaltRow & { readonly local?: true })[]>;
   resume(ids: readonly string[], reason: string, signer: Signer): Promise<readonly ResumeReport[]>;
@@ -90,9 +96,10 @@ export interface HaltControl {
 }
 
 export interface Flows {
-  /** A clustered fleet has no process. It runs on `nodes`. */
+  /** The fleets and flows. A clustered fleet has no single process, and lists its `nodes` instead. */
   readonly flows: readonly (FlowReading & { readonly nodes?: readonly string[] })[];
   readonly unreadable: readonly string[];
+  /** Promotes or rolls back the canary version (`edition`) of an agent. */
   decide(
     name: string,
     canary: { agent: string; edition: string },
@@ -124,6 +131,6 @@ export interface StoredFleet {
 export interface StoredPolicy {
   /** In a cluster, a temporary copy. */
   readonly files: PolicyFiles;
-  /** Stores what was written to `files` in the cluster. Null if that worked, or if there is no cluster. */
+  /** Uploads the changes in `files` to the cluster. Resolves with null on success, or if there is no cluster. */
   readonly share: () => Promise<Problem | null>;
 }

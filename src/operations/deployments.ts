@@ -1,4 +1,7 @@
-/** Opens deployments: one for the length of a command, or all that a server covers. The cluster's code is loaded only for a cluster. */
+/**
+ * Opens deployments (a state directory, or a fleet in PostgreSQL): one for the duration of a command, or all that a server
+ * covers. The cluster code is loaded only when needed.
+ */
 import { existsSync } from 'node:fs';
 import { SkeinError } from '../core/kernel/index.ts';
 import type { ConnectClusterOptions, FleetConnection } from '../features/fleet/index.ts';
@@ -20,7 +23,7 @@ export async function withDeployment<T>(
   use: (deployment: Deployment) => T | Promise<T>,
 ): Promise<T> {
   const { reach, subject } = target;
-  // The nodes of one home have the same database, so any of them leads to it.
+  // The nodes of one state directory share a database, so any of their fleets leads to it.
   const fleet = (reach === 'database' ? fleetsWithNode(location)[0] : target.fleet) ?? null;
   const address = reach === 'directory' ? null : findCluster(location, fleet);
   if (address === null) {
@@ -56,12 +59,14 @@ export class Deployments {
     [this.location, this.#home] = [location, location.home];
   }
 
-  /** `moved` names the fleets that were imported into the cluster, and have left their old stores behind. */
+  /**
+   * The state directory as a deployment. `moved` names the fleets that were imported into the cluster and left old stores behind.
+   */
   directory(moved: readonly string[] = []): DirectoryDeployment {
     return directoryDeployment(this.location, this.#home, { moved });
   }
 
-  /** The fleets of the database that the settings name, or else those that have a node in this home. */
+  /** The fleets of the configured database, or else those that have a node in this state directory. */
   async clusterFleets(): Promise<readonly string[]> {
     const { store, security = {} } = this.location.cluster ?? {};
     if (store === undefined) return fleetsWithNode(this.location);
@@ -70,7 +75,7 @@ export class Deployments {
     return (await storedFleets(database)).map(({ name }) => name);
   }
 
-  /** A fleet of the cluster, or without a name any. Null if there is none. */
+  /** Opens the named fleet of the cluster, or any fleet without a name. Returns null if there is none. */
   async cluster(fleet?: string): Promise<PostgresDeployment | null> {
     const known = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
     if (known !== undefined) return known;
@@ -83,7 +88,10 @@ export class Deployments {
     });
   }
 
-  /** A cluster comes before an embedded store of the same name, from which it may have been imported. */
+  /**
+   * The deployment that has this fleet. A cluster takes precedence over a local store of the same name, which it may have
+   * imported.
+   */
   async of(fleet?: string): Promise<Deployment> {
     return (await this.cluster(fleet)) ?? this.directory();
   }
@@ -98,7 +106,10 @@ export class Deployments {
     ]);
   }
 
-  /** A running fleet, embedded or in the cluster. Throws `SkeinError`: `not-found` if it is unknown, `not-running` if it is stopped. */
+  /**
+   * Connects to a running fleet, embedded or clustered. Throws `SkeinError`: `not-found` if it is unknown, `not-running` if it is
+   * stopped.
+   */
   async running(name: string): Promise<FleetConnection> {
     const missing = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
     if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing();
@@ -115,7 +126,7 @@ export class Deployments {
     return this.#resources.close();
   }
 
-  /** Requests that arrive during a lookup share it, because each costs an exchange with the fleet. */
+  /** Looks for a fleet that runs locally. Concurrent requests share one lookup, because each costs a round trip to the fleet. */
   #lookUp(name: string): Promise<FleetConnection | null> {
     const lookup =
       this.#lookups.get(name) ??
@@ -126,7 +137,10 @@ export class Deployments {
     return lookup;
   }
 
-  /** Keeps one connection, which limits the concurrent exchanges of all requests, for as long as the fleet stays the same. */
+  /**
+   * Connects to a local fleet. The connection is reused while the fleet is unchanged, so that its concurrency limit covers all
+   * requests.
+   */
   async #inHome(name: string, waitMs: number): Promise<FleetConnection> {
     const { connectInHome } = await import('../features/fleet/connection.ts');
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);

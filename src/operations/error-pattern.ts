@@ -1,9 +1,9 @@
-/** Reduces the text of an error to what all failures of one cause have in common. Pure. */
+/** Reduces an error message to a pattern that all failures with the same cause share, so that they can be grouped. */
 const ANY = '*';
 const CHARS_MAX = 500; // causes differ at the start, and the rest is often a response body
 const VALUE_CHARS_MIN = 3;
 const TOKEN = /[\p{L}\p{N}_]+(?:[-.:,+][\p{L}\p{N}_]+)*/gu;
-/** What comes before an HTTP status or an exit code, which tell causes apart. */
+/** Matches the text before an HTTP status or an exit code. Those numbers are kept, because they distinguish causes. */
 const BEFORE_STATUS = /(?:^|\b(?:status|http|code|error|answered|returned|responded|got|with)[\s:=("]*)$/i;
 
 /** Replaces ids, numbers, addresses, quoted text and the message's own `values` with `*`. */

@@ -1,4 +1,7 @@
-/** The shards that are agents of fleets, in a state directory and its cluster. They are read from storage, so no fleet has to run. */
+/**
+ * Reads the status of the shards (agents that bid for requests) in the fleets of a state directory and its cluster. It reads from
+ * storage, so no fleet has to be running.
+ */
 import { messageOf } from '../core/kernel/index.ts';
 import { haltedState } from '../core/protocol/halt-levels.ts';
 import { withAncestors } from '../core/protocol/halt-order.ts';
@@ -13,7 +16,7 @@ export interface FleetShardReading {
   readonly kind: string;
   readonly scope: Readonly<Record<string, string>>;
   readonly offers: readonly string[];
-  /** Its unfinished messages. */
+  /** The number of its unfinished messages. */
   readonly activeTasks: number;
   readonly completed: number;
   readonly failed: number;
@@ -24,7 +27,7 @@ export interface FleetShardsReading {
   readonly unreadable: { readonly path: string; readonly detail: string }[];
 }
 
-/** `only` names one fleet. */
+/** Lists the shards of all fleets, or only of the fleet named `only`. */
 export async function readFleetShards(
   location: Location & { readonly home: string },
   only: string | null,

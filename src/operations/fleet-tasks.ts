@@ -1,4 +1,7 @@
-/** The tasks of a fleet's coding agents and their tickets, from what the fleet has committed. It needs neither a node nor the repository. */
+/**
+ * Reads the tasks of a fleet's coding agents, and their tickets, from the fleet's committed state. It needs neither a running
+ * node nor the repository.
+ */
 import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
@@ -12,14 +15,14 @@ import type { TicketState } from './watch/ticket-state.ts';
 
 export interface TicketSummary extends Pick<TicketState, 'card' | 'pull'> {
   readonly id: string;
-  /** It is neither closed nor merged. */
+  /** Whether the ticket is neither closed nor merged. */
   readonly isOpen: boolean;
 }
 
 export interface TaskSummary {
   readonly task: string;
   readonly title: string;
-  /** That of its verdict, or `working`. */
+  /** The state of its verdict, or `working` if it has none yet. */
   readonly state: string;
   readonly message: string;
   readonly at: number;
@@ -50,7 +53,7 @@ export interface FoundTask extends FleetTask {
 
 /** Reads one fleet repeatedly. A state can hold a whole diff, so it is loaded again only after it has changed. */
 export class FleetTaskReader {
-  /** By agent, and by the version of a state. */
+  /** Cached summaries, by agent and then by the version of the stored state. */
   readonly #summaries = new Map<string, Map<string, unknown>>();
 
   async list(fleet: string, stored: StoredFleet): Promise<FleetTask[]> {
@@ -67,7 +70,7 @@ export class FleetTaskReader {
     return tasks;
   }
 
-  /** Throws `not-found`. */
+  /** Reads one task with its full state. Throws the `SkeinError` `not-found` if it does not exist. */
   async find(fleet: string, stored: StoredFleet, agent: string, task: string): Promise<FoundTask> {
     const [found] = codingAgents(stored).includes(agent) ? await listStates(stored.source, agent, task) : [];
     if (found === undefined)
@@ -82,7 +85,7 @@ export class FleetTaskReader {
     };
   }
 
-  /** By task. Only the fleet of `skein watch` has them. */
+  /** The tickets by task key. Only the fleet of `skein watch` has tickets. */
   async #tickets(stored: StoredFleet): Promise<Map<string, TicketSummary>> {
     const agent = stored.outline.agents.find(({ inputs }) => inputs?.includes(Worked.type));
     const tickets = agent === undefined ? [] : await this.#summarise(stored, agent.name, summariseTicket);
@@ -100,7 +103,10 @@ export class FleetTaskReader {
   }
 }
 
-/** The message by which a person continues a task, under the fleet's budget, policy and halts. A ticket gets the new verdict too. */
+/**
+ * Builds the message by which a person replies to or approves a task, under the fleet's budget, policy and halts. For a task with
+ * a ticket, it goes through the ticket's agent, so that the ticket gets the new verdict too.
+ */
 export function continuation(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,
   action: Pick<CodingRequest, 'reply' | 'approve'>,

@@ -1,4 +1,4 @@
-/** Phrases about halts that every surface shares. */
+/** Text about halts that the CLI, the console and the other surfaces share. */
 import { HALT_MODES } from '../core/protocol/halt-levels.ts';
 import { displayName } from '../platform/host-address.ts';
 import type { HaltRow } from '../platform/index.ts';
@@ -7,17 +7,20 @@ export function haltWords({ id, scope, level, by, reason }: Record<'id' | 'scope
   return `${id}: ${displayName(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
 }
 
-/** The command that ends a halt; '' = nothing does. */
+/** The command that lifts a halt, or '' if it cannot be lifted. */
 export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return '';
-  if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
+  if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // not an order, but a missing lease from the followed machine
   const ends =
     liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
   return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
 }
 
-/** The halt record stores a process supervisor as `warden run/12`; JSON output keeps that name. */
+/**
+ * The display name of a process in the halt record, which stores a process supervisor as `warden run/12`. JSON output keeps the
+ * stored name.
+ */
 export function participantName(stored: string): string {
   return stored.replace(/^warden /, 'process supervisor ');
 }

@@ -11,14 +11,17 @@ import { haltTarget } from './targets.ts';
 import type { Signer, RecordedHalt, HaltPlan } from './types.ts';
 
 export interface OrderedHalt extends RecordedHalt {
-  /** Whether all have acknowledged and nothing is left running. */
+  /** Whether every process has acknowledged and nothing is left running. */
   readonly everybody: boolean;
 }
 
 /** Receives the halts that are about to be lifted, and rejects to keep them. */
 export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
 
-/** The scope that a word of the user names. No word means everything, because a stop that asks is too slow. */
+/**
+ * Parses the target that the user named into a halt scope. No target means everything, because an emergency stop must not ask
+ * questions.
+ */
 export function haltScope(word: string | undefined): string {
   if (word === undefined || word === 'all') return 'global';
   const scope = storedName(word)
@@ -27,7 +30,8 @@ export function haltScope(word: string | undefined): string {
     .replace(/^host:/, 'host/');
   if (isHaltScope(scope)) return scope;
   const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
-  if (realm !== undefined) return `host/${hostId(realm, name!)}`; // a scope cannot hold every name
+  // Use the id, since a name may have characters that a scope cannot.
+  if (realm !== undefined) return `host/${hostId(realm, name!)}`;
   const what = `"${word}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
   throw failure('usage', what, 'skein halt agent/a17');
 }
@@ -39,7 +43,7 @@ export async function orderHalt(deployment: Deployment, request: HaltRequest, pe
   return { ...halt, everybody: isReached && halt.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0) };
 }
 
-/** Confirms the end of one halt. It is over once enough operators have. */
+/** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
 export async function liftHalt(
   deployment: Deployment,
   { id, reason, ...signer }: Signer & { readonly id: string; readonly reason: string },
@@ -62,7 +66,10 @@ export async function thaw(
   return deployment.halts.resume(ids, reason.toWellFormed(), signer);
 }
 
-/** Whether the halt is one of a node's state directory, and not of its cluster. Each numbers its own, so it may also be both. */
+/**
+ * Whether the id names a halt of the node's state directory rather than of its cluster. They are numbered independently, so this
+ * throws if both have the id.
+ */
 export async function isLocalHalt(deployment: Deployment, id: string): Promise<boolean> {
   const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
   const [local, shared] = [rows.find((row) => row.local), rows.find((row) => !row.local)];
@@ -87,7 +94,7 @@ export async function activeHalts(
   };
   const shared = await read('the cluster', deployments.cluster());
   const local = (await read('the halt record', Promise.resolve(deployments.directory()))) ?? [];
-  // A node's home has copies of the cluster's halts, and no lease while the node is stopped.
+  // Leave out the node's copies of the cluster's halts, and the pseudo-halt for the lease that a stopped node lacks.
   return shared === null ? local : [...shared, ...local.filter(({ halt }) => halt.there === undefined && halt.id !== 'no-lease')];
 }
 

@@ -36,7 +36,7 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
   const request = { ledger: null, all: true, inBackground: true };
   for (const target of targets)
     try {
-      // New connections, because a shared link keeps the regions as it first found them.
+      // Open new connections, because a shared link caches which regions it could reach when it first connected.
       // oxlint-disable-next-line no-await-in-loop -- one at a time
       const { report } = await withDeployment(deployments.location, target, (deployment) => deployment.verify(request));
       const all = report as FleetLedgers & Partial<ClusterLedgers>;
@@ -68,7 +68,7 @@ export async function pruneHistory(
   return { before, hosts, freedBytes: hosts.reduce((sum, one) => sum + one.freedBytes, 0) };
 }
 
-/** The ledger of a cluster replaces the local one that it was imported from. */
+/** Lists all ledgers. A cluster's ledger replaces the local one that it was imported from. */
 export async function listLedgers(deployments: Deployments): Promise<LedgerSource[]> {
   const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
   const ledgers = await Promise.all([deployments.directory(), ...fleets].map((one) => one.ledgers()));
@@ -96,7 +96,10 @@ export async function readTimeline(
   throw new SkeinError('not-found', [what, ...source.unread].join('; '));
 }
 
-/** Without `fleet`, exactly one must have the message. `id` may also be the ledger of a shard, to which `period` applies. */
+/**
+ * Builds the proof of a message's history. Without `fleet`, exactly one fleet must have the message. `id` may also name a shard's
+ * ledger, to which `period` applies.
+ */
 export async function proveHistory(
   deployment: Deployment,
   fleet: string | null,

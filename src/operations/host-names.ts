@@ -1,4 +1,4 @@
-/** Finds the host that a word of the user names. */
+/** Resolves a name that the user typed to a host of the state directory. */
 import { hint } from '../core/kernel/edit-distance.ts';
 import { hostId, storedName } from '../platform/host-address.ts';
 import type { StoredHost } from '../platform/index.ts';
@@ -6,10 +6,10 @@ import { failure, type ProblemError } from '../platform/problem.ts';
 
 const NAMES_MAX = 20;
 
-/** Begins the name of the ledger of a fleet, a flow or a partition. */
+/** The prefix of the ledger name of a fleet, a flow or a partition. */
 export const FLOW_HOST = 'host/flow/';
 
-/** Takes a stored name, a display name, or only the name of a fleet or flow. */
+/** Finds a host by its stored name, its display name, or the bare name of a fleet or flow. */
 export function findHost(hosts: readonly StoredHost[], word: string): StoredHost | null {
   const [, realm = 'flow', name = word] = /^host\/([^/]+)\/(.+)$/s.exec(storedName(word)) ?? [];
   return hosts.find((host) => host.label === word || (host.realm === realm && host.id === hostId(realm, name))) ?? null;

@@ -1,6 +1,7 @@
 /**
- * The steps of one call to a coding agent. Each looks at the run and the remote to see what is left to do, so it can be repeated after
- * a failure at any point, and on another node. A plain error is retried with backoff.
+ * The durable steps of one call to a coding agent, which drives a task's run in a local repository. Each step inspects the run
+ * and the git remote to see what is left to do, so it can be repeated after a failure at any point, also on another node. A plain
+ * error is retried with backoff; a `NonRetryableError` is not.
  */
 import { randomUUID } from 'node:crypto';
 import { work } from '../../core/contracts/index.ts';
@@ -41,7 +42,7 @@ interface Found {
 }
 
 type Note = Readonly<Record<string, Json>>;
-/** Starts a session of the run under this cost limit, unless there turns out to be nothing to do. */
+/** Starts a session of the run under these cost limits. Resolves with null if there turns out to be nothing to do. */
 type Session = (limits: { readonly costMax: number; readonly costDayMax: number | null }) => Promise<LiveRun | null>;
 
 export class CodingTask {
@@ -52,7 +53,7 @@ export class CodingTask {
   readonly #cluster: { readonly cluster: string } | null;
   #state: TaskState;
   #saving = Promise.resolve();
-  // These three are set for each step.
+  // `#step` sets these three fields at the start of each step.
   #place!: Workplace;
   #runs!: Runs;
   #signal!: AbortSignal;
@@ -64,7 +65,10 @@ export class CodingTask {
     this.#cluster = cluster === undefined ? null : { cluster };
   }
 
-  /** Starts no agent. Returns the verdict, or what to reserve for the work that is due. */
+  /**
+   * Returns the verdict if no work is due, pushing the result if requested. Otherwise returns the amount to reserve for `work`.
+   * Starts no agent.
+   */
   deliver(): Promise<CodingVerdict | { readonly usd: number }> {
     return this.#step(async () => {
       const chars = this.#request.reply?.text.length ?? 0;
@@ -78,7 +82,10 @@ export class CodingTask {
     });
   }
 
-  /** Runs one session within the step's reservation. Returns when to continue, if a budget's window had too little left. */
+  /**
+   * Runs one session within the step's reservation. Returns the time to continue if a budget's window had too little left,
+   * otherwise null.
+   */
   work(): Promise<number | null> {
     return this.#step(async () => {
       const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
@@ -104,7 +111,7 @@ export class CodingTask {
     });
   }
 
-  /** After a cancellation: counts what the stopped step could not report. */
+  /** After a cancellation, counts the cost that the stopped step could not report. */
   settle(): Promise<void> {
     return this.#step(async () => {
       for (const { run, id } of this.#place.runsOf(this.#state.conversation)) await this.#count(run, id);
@@ -150,14 +157,17 @@ export class CodingTask {
       const memory = fleetMemory(this.#ctx, this.#signal);
       this.#runs = memory === null ? place.runs : usingMemory(place.runs, memory);
       return body().catch((error: unknown) => {
-        // These come from an invalid `request` option, and do not pass.
+        // These errors come from an invalid `request` option, so a retry would not help.
         const isFinal = error instanceof InvalidOptionError || (error instanceof TypeError && error.cause === undefined);
         throw isFinal ? new NonRetryableError(error.message, { cause: error }) : error;
       });
     });
   }
 
-  /** The task's current run, if this machine has it. Removes those that were replaced on another node, or never began. */
+  /**
+   * Returns the task's current run, or null if it is not on this machine. Removes runs that another node has replaced or that
+   * never started.
+   */
   async #find(): Promise<Found | null> {
     let found: Found | null = null;
     for (const { run, id } of this.#place.runsOf(this.#state.conversation)) {
@@ -169,7 +179,7 @@ export class CodingTask {
     return found;
   }
 
-  /** Reads a run and counts its cost. Null if it has no record. */
+  /** Reads a run and counts its cost. Returns null if the run has no record. */
   async #count(run: string, id: string): Promise<RunView | null> {
     const read = await this.#runs.read(run);
     // A crash can also leave a store without its tables.
@@ -178,7 +188,8 @@ export class CodingTask {
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
     if (id === this.#state.runId) await this.#record(view, costSoFar(view));
     else await this.#save(withCost(this.#state, id, costSoFar(view), view));
-    // Left by a crash, or by a person's `skein approve` or `skein reject`. What fails stays pending for the next call.
+    // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that fail stay pending for the next
+    // call.
     const memory = fleetMemory(this.#ctx, this.#signal);
     if (memory !== null) await learnPending(this.#place.places, run, memory).catch(() => {});
     return view;
@@ -191,12 +202,13 @@ export class CodingTask {
     await this.#place.drop(run, this.#runs);
   }
 
+  /** The newest commit of the call's branch on the remote, or null. */
   async #pushed(): Promise<string | null> {
     const { branch } = this.#request;
     return branch === undefined ? null : this.#place.remote.pushed(branch, this.#signal);
   }
 
-  /** The next session that the call needs; null if there is none. */
+  /** Returns the next session that the call needs (a merge, a reply, a resume or a new run), or null if there is none. */
   async #due(found: Found | null, pushed: string | null): Promise<Session | null> {
     if (found === null) return this.#restart(pushed);
     const { reply, update } = this.#request;
@@ -231,7 +243,10 @@ export class CodingTask {
     return this.#request.reply !== undefined && [...earlier, ...recent].every(({ id }) => id !== this.#ctx.message.id);
   }
 
-  /** The task has no run on this machine. Its verdict holds until the call needs what only a run can do. */
+  /**
+   * For a task that has no run on this machine. Returns a session that starts a new run, or null if the stored verdict still
+   * answers the call.
+   */
   async #restart(pushed: string | null): Promise<Session | null> {
     const { task, title, update, approve, branch } = this.#request;
     const { verdict, recent } = this.#state;
@@ -278,7 +293,7 @@ export class CodingTask {
     const live = orRetry(
       await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId!, ...this.#cluster } }),
     );
-    // It stops after the baseline checks, and the next session has the merge.
+    // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
     if (mergesInto !== undefined) live.drain();
     return live;
   }
@@ -286,14 +301,14 @@ export class CodingTask {
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
     if (options.id.startsWith('pushed-')) await this.#save({ ...this.#state, hasPushes: true });
     const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...options, by: this.#place.name }));
-    // After a crash before this is stored, the run takes the same id for a duplicate.
+    // If the process crashes before this is stored, the run recognizes the repeated merge by its id.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
     if (resumed === null) await this.#save(state);
-    else this.#state = state; // stored with the start of the session, which must be followed at once
+    else this.#state = state; // saved by `#follow`, which must attach to the session without delay
     return resumed;
   }
 
-  /** Returns whether it approved. The checks run again, and no agent starts. */
+  /** Approves the held change if the call names it, and returns whether it did. The checks run again, but no agent starts. */
   async #approve({ run, view }: Found): Promise<boolean> {
     const { approve } = this.#request;
     const task = view.tasks.find(({ state }) => state === 'held');
@@ -332,7 +347,7 @@ export class CodingTask {
     await this.#record(view, view.run.spent);
     notifier?.see(view);
     const failures = (await notifier?.close()) ?? [];
-    // Only ids, because a ledger cannot be erased.
+    // Record only the ids of memories, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
     const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];
     for (const { state, via } of notifier?.sent ?? []) lines.push(`sent a ${state} notification by ${via}`);
@@ -350,6 +365,7 @@ export class CodingTask {
     return working.finally(() => signal.removeEventListener('abort', stop));
   }
 
+  /** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
   async #conclude({ run, view, version }: Found, pushed: string | null): Promise<CodingVerdict> {
     const { branch } = this.#request;
     const { remote, places } = this.#place;
@@ -357,7 +373,7 @@ export class CodingTask {
     const outcome = verdictOf(view);
     let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
     if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
-      // The merge of what people pushed has not landed, and the verdict says why.
+      // The merge of the commits that others pushed has not landed, and the verdict says why.
       commit = this.#state.pushed?.commit ?? null;
       if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
     } else if (branch !== undefined && commit !== null) {
@@ -388,6 +404,7 @@ export class CodingTask {
     return verdict;
   }
 
+  /** The terms and the end user of this call, stored so that a person's later reply can repeat them. */
   #call(): NonNullable<TaskState['call']> {
     const { task, title, text, attributes, branch } = { ...this.#state.call?.terms, ...this.#request };
     const { correlation, user = this.#state.call?.user } = this.#ctx.message;
@@ -401,7 +418,10 @@ export class CodingTask {
     return { terms, ...(user && { user }), correlation, at: Date.now() };
   }
 
-  /** The run refuses some requests for good. A halt, a daily budget, a full disk and another process pass. */
+  /**
+   * Unwraps a run's answer. A halt, a daily budget, a full disk or another process is temporary and is retried; any other refusal
+   * is final.
+   */
   async #accepted<T>(run: string, outcome: Outcome<T>): Promise<T> {
     if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
     await this.#count(run, this.#state.runId!);
@@ -427,7 +447,8 @@ export class CodingTask {
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    // One that has failed may be stored all the same, so no later one may count the same cost.
+    // A failed checkpoint may still have been stored, so chain them: after a failure, no later one runs and counts the same cost
+    // again.
     await (this.#saving = this.#saving.then(() => this.#meter.checkpoint(state, spendBetween(this.#state, state), notes)));
     this.#state = state;
   }

@@ -18,7 +18,7 @@ export function hasWorkLeft({ tasks }: RunView): boolean {
   return tasks.some(({ state, hasNewReply }) => !SETTLED.has(state) || hasNewReply === true);
 }
 
-/** A crash, a halt or a cancellation has ended the session, so the run has no verdict yet. */
+/** Whether a crash, a halt or a cancellation has ended the session, so that the run has no verdict yet. */
 export function isInterrupted(view: RunView): boolean {
   const { phase, reason } = view.run;
   return (phase !== 'stopped' && phase !== 'finished') || (INTERRUPTIONS.has(reason) && hasWorkLeft(view));
@@ -48,7 +48,10 @@ export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUs
   return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
 }
 
-/** A line for each attempt that is running or has ended, by a key that changes with it. Nothing that a person or an agent wrote. */
+/**
+ * One ledger note for each running or finished attempt, keyed by task, attempt and outcome. The notes contain no text from a
+ * person or an agent.
+ */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   const notes = new Map<string, string>();
   for (const [index, task] of tasks.entries())

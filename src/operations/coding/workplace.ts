@@ -18,9 +18,12 @@ export class Workplace {
   readonly places: Places;
   readonly remote: Remote;
   readonly #options: CodingAgentOptions;
-  /** By run. A number is given again after its run was dropped, so an entry holds for one version only. */
+  /**
+   * A cache of each run's caller. A run number is reused after its run is dropped, so an entry is valid for one store version
+   * only.
+   */
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
-  /** By task: the end of its latest step. */
+  /** For each task, a promise that resolves when its latest step has ended. */
   readonly #turns = new Map<string, Promise<unknown>>();
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
@@ -34,7 +37,7 @@ export class Workplace {
     this.remote = new Remote(runs.repository, options);
   }
 
-  /** What `skein run --agent` would ask for. `costMax` is the limit of a whole task. */
+  /** Builds the request that `skein run --agent` would make. `costMax` is the limit of a whole task. */
   async request(): Promise<RunRequest & { readonly costMax: number }> {
     const { agent, maxCostUsd, request: overrides } = this.#options;
     const { repository } = this.runs;
@@ -51,7 +54,10 @@ export class Workplace {
     return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
   }
 
-  /** A step that was aborted may still be stopping its run, so the task's next step waits for it, and so does closing the fleet. */
+  /**
+   * Runs the steps of a task one at a time. An aborted step may still be stopping its run, so the next step waits for it, and so
+   * does closing the fleet.
+   */
   inTurn<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
     if (!this.#runtimes.has(runtime)) {
       const own = { closed: new AbortController(), steps: new Set<Promise<unknown>>() };
@@ -88,7 +94,7 @@ export class Workplace {
     return result;
   }
 
-  /** Oldest first. */
+  /** The runs of one task's conversation, oldest first. */
   runsOf(conversation: string): (RunCaller & { readonly run: string })[] {
     return this.owned().filter((caller) => caller.conversation === conversation);
   }
@@ -101,7 +107,7 @@ export class Workplace {
     return storeVersion(this.places.store(run));
   }
 
-  /** The runs of all its tasks. */
+  /** The runs of all this agent's tasks, oldest first. */
   owned(): (RunCaller & { readonly run: string; readonly version: string })[] {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
@@ -118,7 +124,7 @@ export class Workplace {
   }
 }
 
-/** For a problem that no retry solves. */
+/** Unwraps an outcome, and throws a problem as a non-retryable error. */
 export function orFail<T>(outcome: Outcome<T>): T {
   if (outcome.ok) return outcome.value;
   throw new NonRetryableError(formatProblem(outcome.problem));

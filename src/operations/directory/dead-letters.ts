@@ -31,7 +31,7 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
   return { place: home, main, hosts, unreadable };
 }
 
-/** What `word` names, or else the newest run. */
+/** Opens the dead letters of the run or host that the user named, or else of the newest run. */
 async function openMain(
   directory: Directory,
   word: string | null,
@@ -47,7 +47,7 @@ async function openMain(
   return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);
 }
 
-/** The run that `named` names, or else the newest. It needs no git, because a server asks every second. */
+/** The store of the run `named`, or else of the newest run. It avoids git, because a server calls this every second. */
 function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
   const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
   const [label] = runs.filter((run) => /^[1-9]\d{0,8}$/.test(run)).toSorted((a, b) => Number(b) - Number(a));

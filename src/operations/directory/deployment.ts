@@ -48,7 +48,7 @@ export function directoryDeployment(
       return unwrap(await backUp((await openRuns()).repository, { ...options, home }));
     },
     async restore(options) {
-      // A restore replaces the directory, so it must not be one of the user's own.
+      // A restore replaces the directory, so refuse one that has other files and is not a state directory.
       const isUsed = existsSync(home) && statSync(home).isDirectory() && readdirSync(home).length > 0;
       const existing = isUsed ? locateHome({ ...location, create: false }) : null;
       if (existing?.ok === false)

@@ -1,4 +1,4 @@
-/** What the parts of a directory deployment share. */
+/** The context that the modules in this folder share. Together they implement `Deployment` for a state directory, `home`. */
 import type { Location } from '../location.ts';
 import type { Fleet } from '../repo/index.ts';
 

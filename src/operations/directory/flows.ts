@@ -1,4 +1,4 @@
-/** The fleets and flows of a state directory: their state, logs, messages and approvals. */
+/** Reads the fleets and flows of a state directory for its `Deployment`: their state, logs, messages and approvals. */
 import { readApprovals, signersOf } from '../../features/flow/approval-store.ts';
 import { decideEdition, readFlows } from '../../features/flow/inspect.ts';
 import { listHosts } from '../../platform/home-hosts.ts';

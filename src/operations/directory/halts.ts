@@ -1,4 +1,4 @@
-/** The halts of a state directory. */
+/** Implements `HaltControl` for a state directory: ordering, listing, planning and lifting halts. */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { haltsIn, isHomeBusy } from '../../platform/halt/halts.ts';
@@ -11,6 +11,7 @@ import { resumeTerms } from '../resume-terms.ts';
 import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
 
+/** The scopes that are suggested as halt targets: the mesh, runs, named fleets and their non-system agents. */
 const OFFERED = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
 
 export function directoryHalts(directory: Directory): HaltControl {
@@ -36,7 +37,9 @@ export function directoryHalts(directory: Directory): HaltControl {
   };
 }
 
-/** An agent of a stopped flow is a match too: the halt keeps it from starting. */
+/**
+ * Clears the report's `unknown` warning if the scope names an agent of a stopped flow, because the halt keeps it from starting.
+ */
 async function withStoppedAgents(report: HaltReport, home: string): Promise<HaltReport> {
   const { unknown, ...matched } = report;
   if (unknown === undefined || !report.scope.startsWith('agent/')) return report;
@@ -47,7 +50,10 @@ async function withStoppedAgents(report: HaltReport, home: string): Promise<Halt
   return scopes.includes(report.scope) ? matched : report;
 }
 
-/** `SKEIN_HOME` or a nearer `.skein` hides the repository's own state directory, whose runs the user may mean too. */
+/**
+ * Reports the repository's own state directory as unreached if `SKEIN_HOME` or a nearer `.skein` hides it and something is
+ * running there.
+ */
 function withEnclosingRuns(report: HaltReport, { home, location }: Directory): HaltReport {
   if (!location.hasRuns || report.scope !== 'global') return report;
   let top = location.cwd;

@@ -13,7 +13,7 @@ import { chosenRun } from '../run-names.ts';
 import type { VerifyRequest, Verification, Explained } from '../types.ts';
 import type { Directory } from './directory.ts';
 
-/** Not every ledger is that of a run; `--all` names those of other hosts. */
+/** Matches the names of ledgers that do not belong to a run, as `skein verify --all` prints them. */
 const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
 
 export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
@@ -35,7 +35,10 @@ export async function prove(directory: Directory, ledger: string | null, index: 
   return unwrap(await runs.prove(await ledgerNamed(runs, ledger), index));
 }
 
-/** Without a run, a word is a task of the newest run if that has one, and otherwise an idempotency key. */
+/**
+ * Explains a halt, a task or a message. If no run is named, `subject` is tried as a task of the newest run, and then as an
+ * idempotency key.
+ */
 export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
   const across = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
   if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject)))

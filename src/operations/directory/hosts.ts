@@ -1,4 +1,7 @@
-/** Everything in a state directory besides its runs: fleets and flows, shards, memories, other hosts, and what needs attention. */
+/**
+ * Collects the status of everything in a state directory except its runs: fleets and flows, shards, memories, other hosts, and
+ * the problems that need attention.
+ */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
 import { readFlows } from '../../features/flow/inspect.ts';

@@ -40,7 +40,7 @@ export async function readHealth(home: string): Promise<Health> {
   };
 }
 
-/** The samples of a run, and those of each host with a `host` label. */
+/** The Prometheus samples of a run, and those of each host with a `host` label. */
 export async function readMetrics(directory: Directory, subject: string | null): Promise<Metrics> {
   const [{ home }, runs] = [directory, await directory.runs()];
   const chosen = await chosenRun(runs, subject);

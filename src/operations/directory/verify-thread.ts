@@ -1,4 +1,4 @@
-/** The thread that verifies every ledger of a state directory, which takes too long for the event loop of a fleet. */
+/** A worker thread that verifies every ledger of a state directory, which would block a fleet's event loop for too long. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { openFleet } from '../repo/open.ts';
 

@@ -16,7 +16,7 @@ import { pruneThroughOwner, pruneWithoutOwner } from '../../runtime/postgres/pru
 import { explainAcross } from './explain-message.ts';
 import { NOTHING_PRUNED, type PrunedHost, type PruneOptions } from './prune.ts';
 
-/** What this feature needs of a link to a cluster. */
+/** The part of a cluster connection that the ledger operations need. */
 export interface Cluster extends CipherSource {
   readonly database: Database;
   readonly fleet: { readonly name: string };
@@ -31,7 +31,7 @@ export interface Cluster extends CipherSource {
 }
 
 /**
- * All partitions that this process reaches, or the one with this name: `fleet/shop/3` or `shop/3`. The name of the fleet alone
+ * The ledger heads of all reachable partitions, or of the one with this name: `fleet/shop/3` or `shop/3`. The bare fleet name
  * means all.
  */
 export async function partitionsOf(
@@ -64,7 +64,7 @@ export async function explainInCluster(cluster: Cluster, subject: string): Promi
   return { ok: true, value: { ...explained.value, lines: [...lines, ...notes] } };
 }
 
-/** One partition that fails does not keep the others from being pruned. The blobs of a database are counted with its first. */
+/** Prunes the partitions. A failure in one does not stop the others. A database's blobs are reported with its first partition. */
 export async function pruneCluster(
   cluster: Cluster,
   { host, before, dryRun }: Omit<PruneOptions, 'home'>,
@@ -82,7 +82,7 @@ export async function pruneCluster(
   return { ok: true, value: pruned };
 }
 
-/** Each node has a policy log of its own. Returns the nodes that did not answer. */
+/** Tells each node to expire its own policy log. Returns the nodes that did not answer. */
 async function expireDecisions(cluster: Cluster, before: number): Promise<string[]> {
   const answers = (await cluster.nodes()).map(async ({ name, state }) => {
     const answer =

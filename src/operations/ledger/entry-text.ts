@@ -73,7 +73,8 @@ function formatCost({ cost, declared, tokens, durationMs }: Body): string {
   const price =
     typeof paid === 'number' ? `$${(paid / 1e6).toFixed(2)}${cost === null ? ' as declared' : ''}` : 'an unknown cost';
   const used = typeof tokens === 'number' ? ` and ${tokens} tokens` : '';
-  const took = durationMs === 0 ? 'was interrupted' : `took ${String(durationMs)} ms`; // 0: no host was alive to measure it
+  // 0 means that the host died before it could measure the duration.
+  const took = durationMs === 0 ? 'was interrupted' : `took ${String(durationMs)} ms`;
   return `${took}, ${price}${used}`;
 }
 

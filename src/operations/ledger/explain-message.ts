@@ -5,9 +5,9 @@ import type { History } from '../../core/ports/history.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
 import { Trace, type TracedEntry } from './message-trace.ts';
 
-export const LINES_MAX = 500; // a task with a hundred attempts; beyond it the last ones are left out and counted
+export const LINES_MAX = 500; // enough for a task with 100 attempts; further lines are left out and counted
 
-/** A line, and the message that it belongs to. */
+/** A line, the id of the message that it belongs to (`of`), and the host whose ledger has it, if any. */
 interface Placed {
   readonly line: ExplanationLine;
   readonly of: string;
@@ -15,15 +15,16 @@ interface Placed {
 }
 
 /**
- * `stores` are files by name. `subject` is a message id, a correlation id or an idempotency key. A cause comes before its effect,
- * whatever the clocks of two hosts say. Every ledger entry that is shown is checked. Rejects with `StoreError`.
+ * Explains a message. `stores` maps host names to store files. `subject` is a message id, a correlation id or an idempotency key.
+ * A cause is listed before its effect even if the hosts' clocks disagree. Every ledger entry shown is verified. Rejects with
+ * `StoreError`.
  */
 export function explainMessage(stores: ReadonlyMap<string, string>, subject: string): Promise<Outcome<Explanation>> {
   const hosts = new Map(Array.from(stores, ([name, path]): [string, History] => [name, new SqliteHistory(path)]));
   return explainAcross(hosts, subject, 'host in this state directory');
 }
 
-/** `each` names one of the hosts, for the answer that none of them knows the message. */
+/** Like `explainMessage`, for any histories. `each` describes such a host, for the error that none of them has the message. */
 export async function explainAcross(
   hosts: ReadonlyMap<string, History>,
   subject: string,
@@ -67,7 +68,7 @@ export async function explainAcross(
     who,
     what,
   });
-  // Something is known to be missing when the message that started it all is not in a journal.
+  // If the first message of the chain is in no journal, pruning may have removed steps.
   const arrived = new Set(trace.messages.map(({ id }) => id));
   const hasStart = trace.messages.some(({ id, correlation }) => trace.effects.has(id) && arrived.has(correlation));
   const first = lines[0]!;
@@ -86,6 +87,7 @@ function excerpt(all: readonly Placed[], subject: string): readonly Placed[] {
   return all.filter((one) => chosen.has(one));
 }
 
+/** Sorts the trace by time, treating no line as earlier than the messages that caused it. */
 function ordered(trace: Trace): readonly Placed[] {
   const { effects, causes } = trace;
   const placed: Placed[] = [];
@@ -99,7 +101,7 @@ function ordered(trace: Trace): readonly Placed[] {
     const of = [entry.cause, entry.message].find((id) => id !== null && effects.has(id));
     if (of == null) continue;
     placed.push({ line: withOutcome(entry, trace), of, host: entry.host });
-    // The journal has a message from when its actor took it; attempts that failed were earlier.
+    // The journal dates a message from when its actor handled it, but failed attempts came earlier.
     const known = heard.get(of);
     if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
   }

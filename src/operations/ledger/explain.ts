@@ -1,6 +1,6 @@
 /**
- * How something came about: from what was observed to what came of it, with times and who decided. A task or a message of one run.
- * Read from ledgers and journals, never from a host.
+ * `skein explain` for a task or a message of one run: the steps from the first input to the outcome, with times and authors. It
+ * reads the run's ledger and journal, and does not need a live host.
  */
 import type { JournaledLife, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
@@ -15,7 +15,7 @@ import { LINES_MAX } from './explain-message.ts';
 import { lineOfInput } from './input-text.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 
-const TASKS_MAX = 20; // named to somebody who mistyped one
+const TASKS_MAX = 20; // the most task names listed after a mistyped one
 
 /** The causal path of a task or of a message, oldest first. */
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
@@ -24,9 +24,9 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   const read = logsIn(places.store(run));
   const gaps = gapsOf(read);
   if (gaps.length > 0) return uncovered(run, 'explained', gaps);
-  const named = new Set<string>([subject]); // the message itself, and the ids that were drawn while its inputs were handled
+  const named = new Set<string>([subject]); // the subject, and the ids generated while its inputs were handled
   const observed: ExplanationLine[] = [];
-  const brought = new Map<string, ExplanationLine>(); // by commit and key: its ledger entry is the same step
+  const brought = new Map<string, ExplanationLine>(); // activity results by commit and key, to merge with their ledger entries
   for (const input of inputsOf(read.lives)) {
     if (!concerns(input, subject)) continue;
     for (const id of input.ids) named.add(id);
@@ -75,7 +75,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   return { ok: true, value: { subject, lines: shown, left } };
 }
 
-/** How a task stands of which no entry says that it landed: in a fork it may have, before. */
+/** The closing line for a task without a landing entry. In a fork, the task may have landed before the fork point. */
 function outcomeOf({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
   const became = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: became };
@@ -112,12 +112,14 @@ function concerns({ input }: JournalInput, subject: string): boolean {
   }
 }
 
-/** The activities and timers of a task are called `agent/<task>/<fence>`, `discard/<task>/<fence>` and so on. */
+/**
+ * Whether an activity or timer key belongs to the task. Keys look like `agent/<task>/<fence>`, where `fence` numbers the attempt.
+ */
 function isPart(key: string, subject: string): boolean {
   return key.split('/')[1] === subject;
 }
 
-/** A start intent names its tasks, others name one. */
+/** Whether a message's data refers to the task. A start message lists all its tasks; other messages name one. */
 function namesTask(data: unknown, subject: string): boolean {
   if (typeof data !== 'object' || data === null) return false;
   const { task, tasks, spec } = data as { task?: unknown; tasks?: unknown; spec?: unknown };
@@ -137,7 +139,8 @@ function lineOfEntry(entry: LedgerEntry, subject: string, named: ReadonlySet<str
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isPart(key, subject)) ||
-    (named.has(header.id) && (typeof task !== 'string' || header.causation === subject)) || // not what else landed with it
+    // Excludes other tasks that landed in the same batch.
+    (named.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
   if (!own) return [];
   const { index, time: at, incarnation, commit } = header;
@@ -151,7 +154,7 @@ function whoOf({ kind, host }: LedgerHeader, body: Readonly<Record<string, unkno
   return typeof agent === 'string' ? `${work.WORK_ROOM} (agent ${agent})` : `${work.WORK_ROOM} on ${host}`;
 }
 
-/** What came before the first entry of a fork is in the run that it comes from; null: it is no fork. */
+/** A line that points to the run from which this one was forked, or null if it is not a fork. */
 function origin([first]: readonly LedgerEntry[], subject: string): ExplanationLine | null {
   const header = first === undefined ? null : decodeLedgerHeader(first.header);
   const { run, forked, entry } = first === undefined ? {} : bodyOf(first);

@@ -1,4 +1,8 @@
-/** Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. */
+/**
+ * Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. In the stored
+ * entries, `took` is the type of the handled message, `said` lists what the handler emitted, and `edition` is the agent's
+ * version.
+ */
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
@@ -8,7 +12,7 @@ type Body = Readonly<Record<string, unknown>>;
 const VALUE_CHARS_MAX = 200;
 const EMITTED_MAX = 5;
 
-/** Null for a decision of another shape. */
+/** Formats a flow's decision entry. Returns null for a decision of another shape. */
 export function formatFlowDecision(body: Body): string | null {
   const { agent, took, message, approval_id: approval, decision, by, comment } = body;
   if (typeof approval === 'string' && typeof decision === 'string') {
@@ -54,7 +58,7 @@ export function formatFlowDecision(body: Body): string | null {
     : null;
 }
 
-/** Null for an outcome that needs no wording of its own. */
+/** Formats the outcome of a handler's activity. Returns null if the generic text will do. */
 export function formatFlowOutcome(outcome: Outcome): string | null {
   if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
   if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
@@ -68,7 +72,10 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
   return parts.length === 0 ? 'done' : `done: ${parts.join(', ')}`;
 }
 
-/** Null for a request that says nothing of its own: the ledger has an entry for each wait. */
+/**
+ * Formats a request from a running handler, such as a step result. Returns null for one that needs no line, such as a wait, which
+ * the ledger records.
+ */
 export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
   if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
@@ -77,13 +84,14 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
-  // A step's result is stored as JSON text, or as a reference to a blob. Whoever has the secret of a callback can complete it.
+  // A step's result is stored as JSON text or as a blob reference. A callback's secret is hidden, because anyone who has it can
+  // complete the callback.
   return value === undefined || name === CALLBACK_STEP
     ? `${operation} ended`
     : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
 }
 
-/** With the first frame of each stack that is not Node's. */
+/** Formats an error and its causes, each with its first stack frame outside Node. */
 function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
   const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
   const text = `${name}: ${clip(message)}${frame === undefined ? '' : ` ${frame.trim()}`}`;
@@ -124,7 +132,7 @@ function preview(value: unknown): string {
 }
 
 function clip(text: string): string {
-  // Slicing alone would keep the whole payload in memory.
+  // Copy through a buffer: a plain slice would keep the whole payload in memory.
   return text.length <= VALUE_CHARS_MAX
     ? text
     : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;

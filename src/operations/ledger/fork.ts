@@ -1,6 +1,6 @@
 /**
- * A new run from the state that another one had at an entry of its ledger. Its host signs that state anew, so nothing is taken that
- * the ledger of the old run does not bear out.
+ * Forks a run: creates a new run from the state that another had at one entry of its ledger. The new host signs that state as its
+ * own, so it is first verified against the old run's ledger.
  */
 import { cp, stat } from 'node:fs/promises';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
@@ -21,7 +21,10 @@ import { hostOf } from '../../features/run/work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 
-/** The records as they were when an entry was written: those of its opening, and every commit since, up to its own. */
+/**
+ * Rebuilds and verifies the records as of a ledger entry: those at the start of its session, plus every commit up to the entry's
+ * own.
+ */
 export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
   const { witness } = places;
   const [finding] = verifyLedger(places.store(run), { witness, name: `run/${run}` }).findings;
@@ -42,7 +45,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   const gaps = gapsOf(logs, incarnation);
   if (life === undefined || life.records === null || gaps.length > 0) return uncovered(run, 'forked', gaps);
   const state = recordsAfter(life, commit);
-  // What the sitting opened with is held to the end of the one before it, where the ledger has the hash of everything.
+  // Check the session's initial records against the end of the previous session, for which the ledger has a hash of all records.
   const opening = headers.findIndex((one) => one.incarnation === incarnation);
   const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
   const details = [
@@ -80,8 +83,9 @@ function recordsAfter({ records, commits }: JournaledLife, last = Number.MAX_SAF
 }
 
 /**
- * Before a sitting ends the ledger has no hash of its records, nor ever of one that was killed. But they follow from its inputs, and
- * what activities came to is in the ledger. `lives`: up to the records in question. Answers what does not follow, or null.
+ * Verifies records by replay. The ledger has no hash of the records of a session that is unfinished or was killed, but they
+ * follow from its inputs, and the ledger has the outcomes of its activities. `lives` are the sessions up to the records in
+ * question. Returns a description of the mismatch, or null.
  */
 function unfollowed(
   repository: string,
@@ -109,13 +113,13 @@ function unfollowed(
   return unfollowed(repository, run, earlier, entries);
 }
 
-/** Of what the room of the run wrote. */
+/** Serializes the records of the run's actor for comparison. */
 function textOf(records: readonly StoredWrite[]): string {
   const own = records.filter(({ room }) => room === work.WORK_ROOM).map(({ table, key, value }) => `${table}/${key} ${value}`);
   return own.toSorted().join('\n');
 }
 
-/** Writes the records of another run under a run of their own: its number, its branch and its places instead of the old ones. */
+/** Writes another run's records as a new run, replacing the run number, the branch and the paths. */
 export async function writeFork(
   places: Places,
   repository: string,
@@ -128,7 +132,7 @@ export async function writeFork(
   const renamed = renaming(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renamed(JSON.parse(record.value) as Json);
-    // What was in flight then is not in flight now: its outcome is `cancelled`, and the room decides.
+    // Activities that were in flight at the fork point are marked cancelled, and the run's actor decides what to do about them.
     const cancelled = record.room === 'host' && record.table === 'activity' ? { ...(value as object), cancelled: true } : value;
     const key = record.room === work.WORK_ROOM && record.table === 'run' && record.key === from ? run : record.key;
     return { ...record, key, value: canonicalJson(cancelled) };
@@ -152,7 +156,9 @@ async function copyChangeRefs(repository: string, from: string, run: string): Pr
   if (copied.exitCode !== 0) throw new Error(`the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`);
 }
 
-/** Every place where a record names its run: the field `run`, the branch and refs, and paths. */
+/**
+ * Returns a function that renames the run everywhere in a record: in `run` fields, the branch, refs, paths and host addresses.
+ */
 function renaming(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
   const [old, now] = [hostOf(repository, from), hostOf(repository, run)];
   const starts: readonly (readonly [string, string])[] = [

@@ -4,7 +4,7 @@ import type { ExplanationLine } from '../../platform/types.ts';
 import type { JournalInput } from '../../core/ports/index.ts';
 import { formatFlowOutcome } from './flow-text.ts';
 
-const FILES_MAX = 5; // of one change; all of them are in the report
+const FILES_MAX = 5; // files listed per change; the report has all of them
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
 export function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
@@ -29,7 +29,7 @@ export function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine
   return { kind: 'observed', who: 'clock', what: input.kind === 'timer' ? `timer ${input.key} fired` : 'loaded' };
 }
 
-/** What an activity of a run brought, as far as it says something to its owner. */
+/** Summarizes the result of a run's activity: its exit code, changed files, check results, violations and conflicts. */
 export function resultWords(value: unknown): string {
   if (typeof value !== 'object' || value === null) return '';
   const { exitCode, machine, files, verdicts, violations, failure, commit, conflicts, found } = value as {
@@ -52,7 +52,8 @@ export function resultWords(value: unknown): string {
       ({ check, status, cause }) => `${check} ${CHECK_RESULTS[status] ?? `is ${status}`}${cause === '' ? '' : ` (${cause})`}`,
     ),
     ...(violations ?? []).map(({ rule, detail }) => `${rule}: ${detail}`),
-    violations === undefined || violations.length === 0 ? (failure ?? '') : '', // the same for an agent, with advice
+    // `failure` repeats the violations, with advice for the agent.
+    violations === undefined || violations.length === 0 ? (failure ?? '') : '',
     typeof commit === 'string' ? `commit ${commit.slice(0, 12)}` : '',
     conflicts === undefined
       ? ''

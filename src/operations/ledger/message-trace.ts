@@ -31,7 +31,7 @@ export interface TracedEntry {
   readonly cause: string | null;
   /** The flow message that it is about. */
   readonly message: string | null;
-  /** For the end of an activity: its name for `Trace.outcomes`, and the hash that the ledger holds. */
+  /** For the end of an activity: its key in `Trace.outcomes` (`step`), and the outcome's hash in the ledger. */
   readonly outcome: { readonly step: string; readonly key: string; readonly hash: unknown } | null;
   readonly line: ExplanationLine;
 }
@@ -45,7 +45,7 @@ export class Trace {
   /** What handlers reported about a flow message while they ran. */
   readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
   readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
-  /** The subject and everything that it led to. */
+  /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
   readonly effects: Set<string> = new Set();
   readonly causes: Set<string> = new Set();
   /** False if a limit ended the search. */
@@ -55,7 +55,10 @@ export class Trace {
     this.#hosts = hosts;
   }
 
-  /** `subject` is a message id, a chosen id, a correlation id or an idempotency key. Rejects with `StoreError`. */
+  /**
+   * Collects the trace. `subject` is a message id, an id that a caller chose, a correlation id or an idempotency key. Rejects
+   * with `StoreError`.
+   */
   async follow(subject: string): Promise<void> {
     const ownKeys = [subject, keyOfName(subject)!].map(boundedKey);
     await this.#lookUp([subject, ...ownKeys]);
@@ -78,6 +81,7 @@ export class Trace {
     this.isComplete = false;
   }
 
+  /** Extends `effects` and `causes` along the links between the messages found so far. */
   #connect(): void {
     const links = new Map<string, string[]>();
     const link = (from: string | null, to: string): void => {

@@ -17,6 +17,7 @@ const DENIAL =
   /^(?:forbidden|no-permit|over-limit|bad-input|review-overdue|needs-approval|gate-failed|approval-invalid|policy-\w+)/;
 const HANDLER = 'flow.';
 
+/** The policy decision that an entry records, or null. In a flow's entries, `took` is the type of the handled message. */
 export function decisionIn(entry: ReadEntry): LedgerDecision | null {
   const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? bodyOf(entry) : null;
   if (body === null) return null;
@@ -26,7 +27,7 @@ export function decisionIn(entry: ReadEntry): LedgerDecision | null {
   if (entry.kind === 'activity.outcome') {
     const [action, isRefused] = [text('name') ?? '', body['status'] === 'refused'];
     const agent = action.startsWith(HANDLER) ? action.slice(HANDLER.length) : null;
-    // A flow has entries of its own for denials and approvals, and a halt refuses what the policy has allowed.
+    // Skip a flow's denials and approvals, which have their own entries, and refusals by a halt, which are not policy decisions.
     if (reason === null || reason === 'approved' || (isRefused && (agent !== null || !DENIAL.test(reason)))) return null;
     return { ...base, verdict: isRefused ? 'denied' : 'allowed', action, agent, reason, id: text('approval') };
   }

@@ -33,7 +33,7 @@ export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
   readonly blobs: number;
   /** By how much its files shrank. In a dry run, an estimate. */
   readonly freedBytes: number;
-  /** Why its file did not shrink; null if it could. */
+  /** Why its file could not be shrunk, or null. */
   readonly note: string | null;
   /** Why it was not pruned, or not completely. */
   readonly error: string | null;
@@ -56,7 +56,8 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
   const places = placesOf(home, process.env, home);
   let stores: (readonly [name: string, path: string])[];
   try {
-    // The policy ledger is the source of the active policy, and runs and meshes are checked against all of their entries.
+    // Skip the policy ledger, which defines the active policy, and runs and meshes, which are verified against all of their
+    // entries.
     stores = [...storesOf(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
     if (host !== null) {
       const paths = [storedName(host), `host/flow/${host}`].map((name) => hostStore(places, name));
@@ -119,7 +120,7 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
   }
 }
 
-/** Returns why it did not. */
+/** Rebuilds a store from an earlier version, whose file cannot shrink in place. Returns why that failed, or null. */
 function shrinkOldFile(path: string, live: boolean): string | null {
   if (live)
     return 'an earlier version created its file, which reuses the freed space; prune it once while it is stopped to shrink it';

@@ -8,9 +8,9 @@ import { HaltTracker } from './halt-tracker.ts';
 import { plusOne } from './tally.ts';
 import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
 
-/** For events that can repeat without end. Halts, restarts and flag changes are always listed. */
+/** The row limit for events that can repeat without end. Halts, restarts and flag changes are always listed. */
 export const GROUPED_ROWS_MAX = 500;
-/** A longer pause between two like events starts a new row. */
+/** A longer pause between two similar events starts a new row. */
 const GROUP_GAP_MS = 60_000;
 const BATCH = 2_000;
 
@@ -18,7 +18,7 @@ type Verification = Pick<FleetLedgers, 'ledgers' | 'findings'>;
 
 interface Reader {
   readonly source: LedgerSource;
-  /** Entries that were appended after verification are not read. */
+  /** The verified length of the ledger, or null if it failed. Entries that were appended after verification are not read. */
   readonly end: number | null;
   head: ReadEntry | null;
   previousAt: number | null;
@@ -65,7 +65,7 @@ export async function buildPostmortem(
 class Events {
   readonly #impact: Partial<Record<EventKind, Counted>> = {};
   readonly #timeline: TimelineRow[] = [];
-  /** By kind and group: the index of the row that a like event joins. */
+  /** By kind and group: the index of the timeline row that the next similar event joins. */
   readonly #growing = new Map<string, number>();
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
@@ -104,7 +104,7 @@ class Events {
   #list({ kind, text, group }: LedgerEvent, cited: Citation): void {
     const [key, single] = [`${kind} ${group}`, { kind, text, ...plusOne(null, cited) }];
     if (group === undefined) {
-      this.#growing.clear(); // so that no row reaches across a halt, a restart or a flag change
+      this.#growing.clear(); // so that no row spans a halt, a restart or a flag change
       this.#timeline.push(single);
       return;
     }

@@ -1,4 +1,7 @@
-/** Recognizes the ledger entries that belong in a post-mortem, and states each in one sentence that adds nothing to the entry. */
+/**
+ * Recognizes the ledger entries that belong in a post-mortem, and describes each in one sentence that states only what the entry
+ * records. In a flow's entries, `took` is the type of the handled message, and `said`, the emitted messages, marks a completion.
+ */
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import { formatEntry } from '../entry-text.ts';
@@ -21,7 +24,7 @@ export interface LedgerEvent {
 const DETAIL_CHARS_MAX = 300;
 const COMPLETED: LedgerEvent = { kind: 'completed', text: '' };
 
-/** `previousAt` is the time of the entry before it in its ledger. */
+/** The event that an entry records, or null. `previousAt` is the time of the previous entry in its ledger. */
 export function eventOf(entry: ReadEntry, body: Body, previousAt: number | null): LedgerEvent | null {
   switch (entry.kind) {
     case 'host.started': {
@@ -55,14 +58,14 @@ export function isTime(value: unknown): boolean {
   return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
 }
 
-/** A user's own actor can write entries of any kind, and a ledger that fails verification can hold anything. */
+/** Validates the shape, because a user's actor can write entries of any kind, and an unverified ledger can contain anything. */
 function isHaltRecord(body: Body): body is Body & HaltRecord {
   const hasTexts = ['state', 'scope', 'by', 'reason'].every((field) => typeof body[field] === 'string');
   const hasEpochs = [body['epoch'], body['ends'] ?? 0, body['clusterEpoch'] ?? 0].every((one) => typeof one === 'number');
   return hasTexts && hasEpochs && isTime(body['at']);
 }
 
-/** A record that neither halts nor ends a halt is a confirmation, a stage or a change of operators. */
+/** Returns null for a record that neither orders nor lifts a halt: a confirmation, a resume stage or a change of operators. */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
@@ -93,7 +96,10 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
   return { kind: 'denial', text, group: text };
 }
 
-/** A flow has entries of its own for failed attempts, but not for those that a crash interrupted. */
+/**
+ * Describes a failed or interrupted activity. A flow has its own entries for failed attempts, but not for those that a crash
+ * interrupted.
+ */
 function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
   const group = `${show(name)} ${show(status)}`;
   if (status === 'unknown')
@@ -117,7 +123,7 @@ function flowEvent(body: Body): LedgerEvent | null {
   return { kind, text, group: text, subject };
 }
 
-/** A message that a person rejected or a halt refused did not fail; its dead letter is an event of its own. */
+/** Describes a failed attempt of an agent. A denied or halted message is not a failure; its dead letter is a separate event. */
 function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: Body): LedgerEvent | null {
   if (typeof failed !== 'string' && (typeof final !== 'string' || final === 'denied' || final === 'halted')) return null;
   const what = typeof failed === 'string' ? `failed attempt ${show(attempt)} at` : 'gave up on';
@@ -168,7 +174,7 @@ function controlEvent(body: Body): LedgerEvent | null {
   return { kind: 'canary', text: `Version ${show(edition)} of the agent ${show(body['agent'])} ${now}${because(why)}` };
 }
 
-/** Ends a sentence, with the recorded words in quotes if there are any. */
+/** Ends a sentence, with the recorded reason in quotes if there is one. */
 function because(words: unknown): string {
   return typeof words === 'string' && words !== '' ? `: "${show(words)}"` : '.';
 }

@@ -1,4 +1,7 @@
-/** Follows each halt through the entries of several hosts, which all record the same order. */
+/**
+ * Follows each halt through the ledger entries of several hosts, which all record the same order, to measure the time to halt and
+ * to recover for a post-mortem.
+ */
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import type { LedgerEvent } from './events.ts';
 import { plusOne } from './tally.ts';
@@ -8,12 +11,15 @@ const PROBLEMS: ReadonlySet<EventKind> = new Set(['failure', 'denial', 'dead-let
 
 interface Tracked {
   account: HaltAccount;
-  /** The hosts that applied it, and whether each still does. */
+  /** The hosts that applied the halt, by ledger name, and the current state of each. */
   readonly hosts: Map<string, 'halted' | 'lifted' | 'restarted'>;
 }
 
 export class HaltTracker {
-  /** By epoch. Each node numbers a cluster's halt differently, so that has the cluster's epoch, negated. */
+  /**
+   * The halts by epoch (sequence number). Each node numbers a cluster's halt differently, so its key is the cluster's epoch,
+   * negated.
+   */
   readonly #halts = new Map<number, Tracked>();
   #problems: Counted | null = null;
 
@@ -32,7 +38,8 @@ export class HaltTracker {
       const { account, hosts } = tracked;
       const state = hosts.get(cited.ledger);
       if (state === undefined || account.recovered !== null) continue;
-      // A host that is down when a halt is lifted never records that. Only a halt of all of its work must have ended if it works again.
+      // A host that is down when a halt is lifted never records that. If the halt stopped all its work, any work after a restart
+      // shows that the halt has ended.
       if (kind === 'restart')
         hosts.set(cited.ledger, state === 'halted' && stopsAllOf(account, cited.ledger) ? 'restarted' : state);
       else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, cited) };

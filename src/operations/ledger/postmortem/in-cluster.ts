@@ -6,7 +6,9 @@ import { verifyCluster } from '../verify-cluster.ts';
 import { buildPostmortem } from './build.ts';
 import type { Period, Postmortem } from './types.ts';
 
-/** `subject` is the name of the fleet or of one partition. Null means the fleet. */
+/**
+ * Verifies the ledgers and builds the post-mortem. `subject` is the name of the fleet or of one partition; null means the fleet.
+ */
 export async function clusterPostmortem(
   cluster: Cluster,
   subject: string | null,

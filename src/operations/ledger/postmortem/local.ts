@@ -31,7 +31,9 @@ export async function localPostmortem(home: string, subject: string | null, peri
   return { ok: true, value: await buildPostmortem(sources, { ledgers, findings: [] }, period) };
 }
 
-/** A fleet has a flow of its name, and may have a shard and a memory named `fleet-NAME`. */
+/**
+ * Whether a ledger belongs to the subject. A fleet has a flow of its name, and may have a shard and a memory named `fleet-NAME`.
+ */
 function isLedgerOf(name: string, subject: string): boolean {
   const [host, own] = [/^host\/[^/]+\/(.+)$/.exec(name)?.[1], subject.replace(/^(?:fleet|flow)\//, '')];
   return name === storedName(subject) || name === `run/${subject}` || host === own || host === `fleet-${own}`;

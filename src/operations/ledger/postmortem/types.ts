@@ -1,6 +1,6 @@
 /** A post-mortem as data. Times are milliseconds since the epoch. */
 
-/** A ledger entry, as `skein verify LEDGER --proof ENTRY` takes it. */
+/** A reference to a ledger entry, which `skein verify LEDGER --proof ENTRY` can prove. */
 export interface Citation {
   readonly ledger: string;
   readonly entry: number;
@@ -47,7 +47,7 @@ export interface HaltAccount {
   readonly by: string;
   readonly reason: string;
   readonly orderedAt: number;
-  /** The entry of the last host that applied it, and the time from the order to that. */
+  /** The entry of the last host that applied the halt. `timeToHaltMs` is the time from the order to that entry. */
   readonly applied: Citation;
   readonly timeToHaltMs: number;
   /** The failures, denials and dead letters between the previous halt, or the start of the period, and this one. */
@@ -56,7 +56,7 @@ export interface HaltAccount {
   readonly during: Counted | null;
   /** Null if no ledger records that it was lifted. */
   readonly lifted: (Citation & { readonly by: string; readonly afterMs: number }) | null;
-  /** The first work that was completed after that, or after a restart, and the time from the order to it. */
+  /** The first work completed after the halt was lifted or the host restarted. `timeToRecoverMs` counts from the order. */
   readonly recovered: Citation | null;
   readonly timeToRecoverMs: number | null;
 }
@@ -66,7 +66,7 @@ export interface LedgerAccount {
   readonly verified: boolean;
   readonly finding: string | null;
   readonly entries: number;
-  /** Entries up to here are countersigned. */
+  /** The number of entries that the witness has countersigned. */
   readonly witnessed: number;
   /** Entries that were pruned or damaged, and entries of the period whose body is erased or encrypted. */
   readonly unreadable: number;
