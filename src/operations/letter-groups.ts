@@ -1,4 +1,4 @@
-/** Selects dead letters by a filter, groups them by cause, and says what retrying them will run. */
+/** Selects dead letters by a filter, groups them by cause, and describes what retrying them would run. */
 import { resumes } from '../core/contracts/host.ts';
 import { sha256Hex } from '../core/kernel/index.ts';
 import type { FoundMessage, MessageFilter } from '../features/fleet/index.ts';
@@ -32,17 +32,17 @@ export interface SelectedLetter extends FoundLetter {
 export interface LetterGroup extends Cause {
   readonly count: number;
   readonly users: number;
-  /** Those that are retried when their stopped host opens. */
+  /** The number that will be retried when their stopped host opens. */
   readonly retryPending: number;
   readonly firstAt: number;
   readonly lastAt: number;
-  /** The error of the newest. */
+  /** The error of the newest letter. */
   readonly example: string;
 }
 
 export interface LetterPlan {
   readonly letters: readonly LetterAddress[];
-  /** The letters whose retries do the same, those that repeat finished steps first. */
+  /** The letters, grouped by what their retry does. Groups that repeat finished steps come first. */
   readonly effects: readonly {
     readonly place: string;
     readonly agent: string;
@@ -52,7 +52,7 @@ export interface LetterPlan {
   }[];
 }
 
-/** Oldest first. */
+/** Returns the letters that match the filter, oldest first. */
 export async function selectLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<SelectedLetter[]> {
   const { matchLetters } = await import('../features/fleet/search/messages.ts');
   const wanted = stores.filter(({ fleet, letters }) => letters.length > 0 && (filter.fleet ?? fleet) === fleet);
@@ -76,7 +76,7 @@ export async function selectLetters(stores: readonly LetterStore[], filter: Lett
     .toSorted((a, b) => a.letter.at - b.letter.at);
 }
 
-/** The largest first. */
+/** Groups letters by cause, largest group first. */
 export function groupLetters(letters: readonly SelectedLetter[]): LetterGroup[] {
   const groups = Array.from(Map.groupBy(letters, ({ cause }) => cause.id).values(), (all) => ({
     ...all[0]!.cause,
@@ -90,7 +90,10 @@ export function groupLetters(letters: readonly SelectedLetter[]): LetterGroup[] 
   return groups.toSorted((a, b) => b.count - a.count);
 }
 
-/** Changes nothing. Pass its `letters` to `settleLetters`, so that one which fails meanwhile is not retried unseen. */
+/**
+ * Plans a bulk retry, and changes nothing. Pass the plan's `letters` to `settleLetters`, so that a message that fails in the
+ * meantime is not retried without review.
+ */
 export async function planLetters(letters: readonly SelectedLetter[]): Promise<LetterPlan> {
   const effects = new Map<string, LetterPlan['effects'][number] & { readonly keys: string[] }>();
   for (const found of letters) {

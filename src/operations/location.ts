@@ -1,4 +1,4 @@
-/** Finds the state directory and the cluster that a process is meant to work on. Connects to nothing. */
+/** Finds the state directory and the cluster that a process should work on, without connecting to either. */
 import { basename, dirname } from 'node:path';
 import { messageOf } from '../core/kernel/index.ts';
 import { readRecord, recordPaths } from '../features/fleet/cluster/home.ts';
@@ -8,17 +8,20 @@ import type { Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
 import type { Fleet, OpenFleet } from './repo/index.ts';
 
-/** From flags and variables. Without `store`, the records of the home's nodes complete it. */
+/**
+ * Cluster settings from flags and environment variables. Without `store`, the node records in the state directory supply the
+ * rest.
+ */
 export type ClusterSettings = Partial<Omit<ConnectClusterOptions, 'fleet' | 'home'>>;
 
 export interface Location {
   readonly cwd: string;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Null: `SKEIN_HOME`, or else the nearest `.skein`. */
+  /** The state directory. Null means `SKEIN_HOME`, or else the nearest `.skein`. */
   readonly home: string | null;
   /** The state directory need not exist yet. */
   readonly create?: boolean;
-  /** Whether runs are those of the repository around `cwd`, whatever `home` is. */
+  /** Whether runs are looked up in the repository around `cwd`, regardless of `home`. */
   readonly hasRuns: boolean;
   readonly cluster?: ClusterSettings;
   readonly openRepository: OpenFleet;
@@ -28,21 +31,24 @@ export function namesRun(word: string | null | undefined): boolean {
   return /^(?:run\/|skein\/)?[1-9]\d{0,8}$/.test(word ?? '');
 }
 
-/** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
+/** Opens the halts, ledgers and runs of the state directory, which may be outside any git repository. */
 export async function openDirectory(location: Location, isForRun: boolean): Promise<Outcome<Fleet>> {
   const { cwd, env, openRepository } = location;
   if (location.hasRuns && isForRun) {
-    const repository = await openRepository(cwd); // a run is in its repository, whatever `.skein` is nearer
+    const repository = await openRepository(cwd); // a run belongs to its repository, even if another `.skein` is nearer
     if (repository.ok) return repository;
   }
   const home = locateHome(location);
   if (home.ok) return openRepository(cwd, { home: home.value });
   if (location.home !== null || (env['SKEIN_HOME'] ?? '') !== '') return home;
-  const repository = await openRepository(cwd); // GIT_DIR can name a repository without a .git above us
+  const repository = await openRepository(cwd); // GIT_DIR can name a repository when no parent directory has a .git
   return repository.ok ? repository : home;
 }
 
-/** The cluster that the settings name, else the one whose node has this home. Without `fleet`, there must be only one. */
+/**
+ * The cluster that the settings name, or else the one with a node in this state directory. Without `fleet`, there must be only
+ * one.
+ */
 export function findCluster(location: Location, fleet: string | null): ConnectClusterOptions | null {
   const { cluster: given = {} } = location;
   const found = locateHome(location);

@@ -1,4 +1,4 @@
-/** The state of the mesh that a location means: the numbered one if it runs, or else the members of a running fleet. */
+/** `skein mesh status`: the state of the mesh of numbered agents if one is running, or else the members of a running fleet. */
 import { SkeinError } from '../core/kernel/index.ts';
 import { meshOf } from '../features/fleet/client.ts';
 import type { MeshMember } from '../features/fleet/index.ts';

@@ -1,10 +1,10 @@
-/** The words by which a user names a part of the numbered mesh. */
+/** Parses the names that a user types for a part of a mesh of numbered agents: a sector, a cluster, an agent or a class. */
 
 export function namesMesh(word: string | null | undefined): word is string {
   return /^(?:mesh$|sector|cluster|agent)/.test(word ?? '');
 }
 
-/** `7` and `sector/7` mean the same. Undefined means the whole mesh. */
+/** Normalizes a target, so that `7`, `sector-7` and `sector/7` are the same. Returns undefined for the whole mesh. */
 export function targetWord(word: string | undefined): string | undefined {
   if (word === undefined || word === 'all') return undefined;
   return /^\d+$/.test(word)

@@ -1,4 +1,6 @@
-/** Cancels the unfinished messages that match a filter: first a plan that names them, then exactly those. */
+/**
+ * Cancels the unfinished messages that match a filter, in two phases: a plan lists them, and then exactly those are cancelled.
+ */
 import { messageOf, SkeinError } from '../core/kernel/index.ts';
 import type { FleetConnection, MessageFilter } from '../features/fleet/index.ts';
 import { failure } from '../platform/problem.ts';
@@ -9,9 +11,9 @@ const PLAN_MAX = 100_000;
 const AT_ONCE = 16;
 
 export interface CancelPlan {
-  /** The newest first, so that cancelling one does not start the next of its key. */
+  /** Newest first, so that cancelling one does not start the next message with the same ordering key. */
   readonly ids: readonly string[];
-  /** A message that several agents receive counts for each. */
+  /** Counts by agent and state. A message that several agents receive counts for each. */
   readonly groups: readonly { readonly agent: string; readonly state: string; readonly count: number }[];
   readonly summary: string;
   /** Why some matching messages may be missing from `ids`. */
@@ -20,12 +22,12 @@ export interface CancelPlan {
 
 export interface CancelledMessages {
   readonly cancelled: readonly string[];
-  /** They had ended already, by themselves or with another message that was cancelled. */
+  /** Messages that had already ended, by themselves or together with another cancelled message. */
   readonly gone: readonly string[];
   readonly failed: readonly { readonly id: string; readonly error: string }[];
 }
 
-/** Changes nothing. */
+/** Lists the messages that would be cancelled. Changes nothing. */
 export async function planCancel(deployment: Deployment, fleet: string, filter: MessageFilter): Promise<CancelPlan> {
   const { isFinal } = await import('../features/fleet/inspect/rows.ts');
   const { state = 'open' } = filter;
@@ -43,7 +45,9 @@ export async function planCancel(deployment: Deployment, fleet: string, filter: 
   };
 }
 
-/** The ledger records each with `person`. One that fails does not stop the others, unless the fleet has stopped. */
+/**
+ * Cancels the messages, and records `person` in the ledger. One failure does not stop the others, unless the fleet has stopped.
+ */
 export async function cancelMessages(
   fleet: FleetConnection,
   ids: readonly string[],

@@ -15,7 +15,7 @@ export interface FleetMessage extends FoundMessage {
 export interface MessagePage {
   readonly items: readonly FleetMessage[];
   readonly next: MessagePosition | null;
-  /** What is missing, in sentences. */
+  /** Sentences that describe what the results may be missing. */
   readonly notes: readonly string[];
   /** False if a fleet or a region could not be read. */
   readonly isComplete: boolean;
@@ -66,7 +66,7 @@ async function searchFleet(
 ): Promise<FleetHits> {
   const { findMessages } = await import('../features/fleet/search/messages.ts');
   const { source, outline } = await requireFleet(deployment, fleet);
-  // One more tells whether there is a next page.
+  // Fetch one extra result to tell whether there is a next page.
   return { fleet, ...(await findMessages(source, outline.encrypted ?? [], filter, { ...options, limit: options.limit + 1 })) };
 }
 

@@ -1,11 +1,11 @@
-/** Metrics in the Prometheus text format. */
+/** The result of `skein metrics`, and helpers that merge samples in the Prometheus text format. */
 import { metricHeader } from '../core/protocol/metric-help.ts';
 
 export interface Metrics {
   readonly run: string | null;
-  /** Of a state directory that has hosts. */
+  /** The hosts that were asked, for a state directory that has hosts. */
   readonly hosts?: readonly string[];
-  /** Of a cluster. */
+  /** The nodes that were asked, for a cluster. `silent` lists those that did not answer. */
   readonly nodes?: readonly string[];
   readonly silent?: readonly { readonly node: string; readonly error: string }[];
   readonly text: string;
@@ -15,7 +15,7 @@ export function samplesIn(text: string): string[] {
   return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 }
 
-/** The format allows each metric one TYPE line, followed by all of its samples. */
+/** Groups samples by metric, because the format allows one TYPE line per metric, followed by all of its samples. */
 export function formatSamples(lines: readonly string[]): string {
   return [...Map.groupBy(lines, (line) => /^[^{ ]*/.exec(line)![0])]
     .map(([metric, group]) => `${metricHeader(metric)}\n${group.join('\n')}\n`)

@@ -1,4 +1,4 @@
-/** What a server answers to Prometheus and to a readiness probe. It covers the whole state directory, or the cluster. */
+/** A server's responses to a Prometheus scrape and to a readiness probe. They cover the whole state directory, or the cluster. */
 import { messageOf } from '../core/kernel/index.ts';
 import { healthOf, listHosts } from '../platform/home-hosts.ts';
 import { ProblemError } from '../platform/problem.ts';
@@ -10,7 +10,7 @@ export interface Readiness {
   readonly reasons: readonly string[];
 }
 
-/** Empty while there is nothing to measure. */
+/** Returns the metrics in the Prometheus text format, or '' while there is nothing to measure. */
 export async function scrapeMetrics(deployments: Deployments): Promise<string> {
   try {
     return (await withDeployment(deployments.location, hostTarget(null), (deployment) => deployment.metrics(null))).text;

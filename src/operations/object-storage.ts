@@ -23,7 +23,7 @@ export function isObjectUrl(name: string): boolean {
   return name.startsWith('s3://');
 }
 
-/** Never replaces an object. */
+/** Uploads an object. Fails if it already exists. */
 export function putObject(url: string, body: string | Readable): Promise<unknown> {
   return withClient(url, 'written', ({ sdk, client, object }) =>
     new sdk.Upload({ client, partSize: PART_BYTES, params: { ...object, Body: body, IfNoneMatch: '*' } }).done(),
@@ -36,7 +36,7 @@ export function getObject<T>(url: string, read: (body: Readable) => Promise<T>):
   );
 }
 
-/** `write` makes a temporary file, which becomes the object. */
+/** Calls `write` to create a temporary file, and uploads that as the object. */
 export async function uploading<T>(url: string, write: (file: string) => Promise<T>): Promise<T> {
   await withClient(url, 'written', async () => {}); // a wrong URL or a missing package fails before the work
   return withTemporaryFile(async (file) => {
@@ -46,7 +46,7 @@ export async function uploading<T>(url: string, write: (file: string) => Promise
   });
 }
 
-/** `read` gets a temporary copy of the object. */
+/** Downloads the object to a temporary file, and calls `read` with it. */
 export function downloading<T>(url: string, read: (file: string) => Promise<T>): Promise<T> {
   return withTemporaryFile(async (file) => {
     await getObject(url, (body) => pipeline(body, createWriteStream(file)));
@@ -71,7 +71,7 @@ async function withClient<T>(url: string, done: 'read' | 'written', use: (connec
     throw failure('missing', 'S3 needs two optional packages', 'npm install @aws-sdk/client-s3 @aws-sdk/lib-storage');
   });
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env;
-  // Other servers have no host name for each bucket, and often no regions.
+  // Servers other than AWS usually have no host name per bucket, and often no regions.
   const elsewhere = (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
   const client = new base.S3Client({ ...elsewhere, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
   try {

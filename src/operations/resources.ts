@@ -1,4 +1,4 @@
-/** What the requests of one server share, such as connections and caches. */
+/** A keyed cache of lazily created resources, such as connections, that the requests of one server share. */
 
 export class Resources {
   readonly #all = new Map<string, Promise<unknown>>();

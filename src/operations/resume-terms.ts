@@ -1,9 +1,9 @@
-/** The terms on which a halt is lifted. */
+/** Works out what it takes to lift a halt, for halt plans and reports. */
 import { HALTS_ONLY, rolesOf } from '../core/protocol/halt-order.ts';
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { HaltPlan } from './types.ts';
 
-/** Who may lift a halt, and whether `publicKey` is among them. */
+/** The roles that may lift a halt, how many of them must confirm, and whether `publicKey` has one of them. */
 export function resumeTerms(
   { signers, resumeNeeds }: HaltAuthority,
   publicKey: string,

@@ -1,9 +1,9 @@
-/** Finds the run that a word of the user names. */
+/** Resolves a name that the user typed to a run number. */
 import type { Outcome } from '../platform/index.ts';
 import { refuse } from '../platform/problem.ts';
 import type { Fleet } from './repo/index.ts';
 
-/** `12`, `run/12` and `skein/12` are the same run. */
+/** Parses a run name. `12`, `run/12` and `skein/12` are the same run. */
 export function runNumber(word: string): Outcome<string> {
   const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(word)?.[1];
   if (number !== undefined) return { ok: true, value: number };

@@ -1,9 +1,11 @@
-/** Connects a command to a running fleet: to the nodes of the cluster that the settings name, or else to its process in the home. */
+/**
+ * Connects a command to a running fleet: to the nodes of the configured cluster, or else to its process in the state directory.
+ */
 import { SkeinError } from '../core/kernel/index.ts';
 import { connectInHome, findFleet, type FleetConnection } from '../features/fleet/connection.ts';
 import type { ClusterSettings } from './location.ts';
 
-const START_MS = 3_000; // `skein up &` may be the command before this one
+const START_MS = 3_000; // the wait for a fleet to start, in case `skein up &` was the previous command
 const RECONNECT_MS = 30_000;
 
 export interface RunningFleetLink {
@@ -22,6 +24,7 @@ export async function connectToFleet(home: string, cluster: ClusterSettings, fle
 export function hasRunningFleet(home: string): Promise<boolean> {
   return findFleet(home, undefined, 0).then(
     () => true,
-    (error: unknown) => !(error instanceof SkeinError && error.code === 'not-running'), // several are running
+    // Any other error means that several fleets are running.
+    (error: unknown) => !(error instanceof SkeinError && error.code === 'not-running'),
   );
 }

@@ -8,7 +8,7 @@ import type { Fleet } from './repo/index.ts';
 
 export type Status = DirectoryStatus | FleetStatus;
 
-/** It has a run, hosts or both. */
+/** The status of a state directory, which has a run, hosts or both. */
 export interface DirectoryStatus {
   readonly kind: 'directory';
   readonly runs: Fleet;
@@ -35,7 +35,7 @@ export interface HostRow {
   readonly state: HostState;
   readonly pid: number | null;
   readonly asOf: string;
-  /** Null if they cannot be read, as for an encrypted host. */
+  /** The number of dead letters, or null if they cannot be read, as for an encrypted host. */
   readonly deadLetters: number | null;
 }
 

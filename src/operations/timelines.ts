@@ -1,4 +1,4 @@
-/** What happened to a message and what it waits for, and how a fleet did over time. */
+/** Reads the timeline of a message with the reasons why it is waiting, its model calls, and a fleet's time series. */
 import { SkeinError } from '../core/kernel/index.ts';
 import type { Conversation } from '../features/fleet/inspect/conversation.ts';
 import type { FleetSeries, SeriesRange } from '../features/fleet/inspect/series.ts';
@@ -13,11 +13,11 @@ export interface ExplainedTimeline {
   readonly history: MessageHistory;
   readonly encrypted: readonly string[];
   readonly waits: readonly Wait[];
-  /** What is missing from the waits. */
+  /** Notes on what could not be determined about the waits. */
   readonly notes: readonly string[];
 }
 
-/** A timeline, and why its unfinished messages do not run. */
+/** Reads a message's timeline, and explains why its unfinished messages are not running. */
 export async function explainTimeline(deployment: Deployment, name: string, id: string): Promise<ExplainedTimeline> {
   const timeline = await readTimeline(deployment, name, id).catch(async (error: unknown) => {
     const queued = error instanceof SkeinError && error.code === 'not-found' ? await findBacklogged(deployment, name, id) : null;
@@ -31,18 +31,19 @@ export async function explainTimeline(deployment: Deployment, name: string, id: 
   return { ...timeline, ...(await explainWaits(timeline.history, conditions)) };
 }
 
-/** Explains a task, a halt or a message. That of an unfinished message ends with a line for each of its waits. */
+/** Explains a task, a halt or a message. For an unfinished message, it adds a line for each thing that it waits for. */
 export async function explainSubject(deployment: Deployment, subject: string, run: string | null): Promise<Explained> {
   if (run !== null || subject.startsWith('halt/')) return deployment.explain(subject, run);
   const explained = await deployment.explain(subject, run).catch(async (error: unknown) => {
     if (!(error instanceof ProblemError) || error.problem.kind !== 'missing') throw error;
-    const { flows } = await deployment.flows().catch(() => ({ flows: [] })); // the first error says more
+    // On failure, keep the first error, which is more useful.
+    const { flows } = await deployment.flows().catch(() => ({ flows: [] }));
     const what = (await Promise.all(flows.map(({ name }) => findBacklogged(deployment, name, subject)))).find(Boolean);
     throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
   });
   if (explained.run !== null) return explained;
   const line = (kind: string, who: string, what: string) => ({ ...explained.lines.at(-1)!, entry: null, kind, who, what });
-  // The history is worth showing without the waits.
+  // If the waits cannot be read, still show the history, with a note.
   const unread = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
     return 'code' in error && error.code === 'not-found'
@@ -65,7 +66,7 @@ export async function explainSubject(deployment: Deployment, subject: string, ru
   return { ...explained, lines: [...explained.lines, ...added.flat()] };
 }
 
-/** `event` is the id of a model call in the timeline of the message `id`. */
+/** Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. */
 export async function readModelCall(deployment: Deployment, fleet: string, id: string, event: string): Promise<Conversation> {
   const { readConversation } = await import('../features/fleet/inspect/conversation.ts');
   const [{ source }, { history, encrypted }] = await Promise.all([
@@ -79,7 +80,7 @@ export async function readModelCall(deployment: Deployment, fleet: string, id: s
   return readConversation(partition, history.events, call, encrypted);
 }
 
-/** Without `agent`, all agents together. */
+/** Reads a fleet's time series for one agent, or for all agents together. */
 export async function readFleetSeries(
   deployment: Deployment,
   fleet: string,
@@ -99,7 +100,7 @@ async function findBacklogged(deployment: Deployment, fleet: string, id: string)
 }
 
 function formatWait({ kind, message, reason, until, behind }: Wait): string {
-  // A sleep may end after the last date that can be written.
+  // A sleep may end beyond the range of `Date`. The raw number is shown then.
   const end = until === null ? '' : `, until ${kind === 'rate-limit' ? 'about ' : ''}${new Date(until).toJSON() ?? until}`;
   return `${reason}${end}${behind.length === 0 ? '' : `: ${behind.join(', ')}`} (message ${message})`;
 }

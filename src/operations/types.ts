@@ -8,23 +8,24 @@ import type { ClusterLedgers, FleetLedgers } from './ledger/index.ts';
 export interface StoredApprovals {
   readonly flows: readonly FlowApprovals[];
   readonly unreadable: readonly string[];
-  /** Reads who may decide. The function that it resolves with opens the key. */
+  /** Reads who may approve or reject. Resolves with a function that opens the signing key. */
   readonly signers: () => Promise<() => Signers>;
 }
 
 export interface Signer {
-  /** The file of an operator's key. Null: the key of the state directory. */
+  /** The path of an operator's key file, or null for the key of the state directory. */
   readonly key: string | null;
   /** The person for whom a server signs. */
   readonly person?: string | undefined;
 }
 
 export interface RecordedHalt extends HaltReport {
-  /** If the cluster was not reached, the halt holds only in the state directory. */
+  /** Whether the cluster was reached. If not, the halt applies only in the state directory. */
   readonly cluster?: { readonly reached: boolean; readonly error?: string };
   readonly nodes?: readonly Omit<NodeAnswer, 'unknown'>[];
 }
 
+/** What a halt would reach, and what it would take to resume. */
 export interface HaltPlan {
   readonly cluster: boolean;
   readonly participants: readonly { readonly name: string; readonly live: boolean }[];
@@ -36,12 +37,12 @@ export interface HaltPlan {
 }
 
 export interface VerifyRequest {
-  /** Null: the newest run if there is one, and otherwise all. */
+  /** The ledger to verify. Null means the newest run if there is one, and otherwise all ledgers. */
   readonly ledger: string | null;
   readonly all?: boolean;
   /** The text of a checkpoint that was saved elsewhere. */
   readonly against?: string | null;
-  /** Trusted public keys, one a line. */
+  /** Trusted public keys, one per line. */
   readonly keys?: string | null;
   /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */
   readonly inBackground?: boolean;
@@ -53,12 +54,12 @@ export type Verification =
   | { readonly of: 'cluster'; readonly fleet: string; readonly report: ClusterLedgers };
 
 export interface Explained extends Explanation {
-  /** Null unless the subject is a task or message of a run. */
+  /** The run that the subject belongs to, or null if it is not a task or message of a run. */
   readonly run: string | null;
 }
 
 export interface PruneRequest {
-  /** Null: every host. */
+  /** The host to prune, or null for every host. */
   readonly host: string | null;
   /** History from before this time is deleted. */
   readonly before: number;

@@ -10,7 +10,7 @@ import { repeatStoppedErasures, withStoppedFleet } from '../features/fleet/users
 import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
 
-/** Without `fleet`, exactly one must be running. Rejects with `SkeinError`. */
+/** Calls `use` with access to a fleet's users. Without `fleet`, exactly one must be running. Rejects with `SkeinError`. */
 export async function withUsers<T>(
   home: string,
   cluster: ClusterSettings,
@@ -28,7 +28,10 @@ export async function withUsers<T>(
   }
 }
 
-/** Returns what is left for each fleet's next start, which tries again. */
+/**
+ * After a restore, erases again the users that were erased before. Returns what could not be erased, which each fleet retries
+ * when it starts.
+ */
 export async function repeatErasuresIn(home: string, fleets: readonly string[]): Promise<string[]> {
   const left: string[] = [];
   for (const fleet of fleets) {

@@ -1,4 +1,7 @@
-/** Searches ledgers from their newest entry backwards. Each call reads a bounded part, and says where the next one continues. */
+/**
+ * Searches ledgers from their newest entry backwards. Each call scans a bounded number of entries, and returns the position at
+ * which the next call continues.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerKind } from '../../core/protocol/ledger.ts';
@@ -13,7 +16,7 @@ export interface ReadEntry {
   readonly index: number;
   readonly kind: LedgerKind;
   readonly at: number;
-  /** The id of what caused it. In a flow, that is the correlation id. */
+  /** The id of the message that caused the entry. In a flow, this is the correlation id. */
   readonly cause: string | null;
   /** The body as it is stored; null if it was erased. */
   readonly text: string | null;
@@ -51,7 +54,7 @@ export async function searchLedgers<T>(
       // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
       const entries = await nextTurn().then(() => source.read(from, left - from));
       drained.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
-      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + left - from]; // all were pruned
+      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + left - from]; // the whole batch was pruned
       continue;
     }
     const open = readers.filter(({ buffer }) => buffer.length > 0);
@@ -68,14 +71,14 @@ export async function searchLedgers<T>(
   return { items, scanned, next: rest.length === 0 ? null : Object.fromEntries(rest) };
 }
 
-/** Null if it was pruned, or if its header is damaged, which verification reports. */
+/** Decodes an entry. Returns null if it was pruned, or if its header is damaged, which verification reports. */
 export function readEntry(ledger: string, { index, header, body }: LedgerEntry): ReadEntry | null {
   const decoded = decodeLedgerHeader(header);
   const text = body && Buffer.from(body).toString();
   return decoded && { ledger, index, kind: decoded.kind, at: decoded.time, cause: decoded.causation, text };
 }
 
-/** Null unless the body is a JSON object. The bodies of an encrypted store are not. */
+/** Parses an entry's body. Returns null unless it is a JSON object, which the bodies of an encrypted store are not. */
 export function bodyOf({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
   try {
     const value: unknown = JSON.parse(text ?? 'null');

@@ -14,9 +14,9 @@ import type { Cluster } from './cluster.ts';
 import type { EntryProofReport } from './types.ts';
 import { GONE, storesOf } from './verify-all.ts';
 
-/** The methods throw `StoreError` if the ledger is missing or unreadable. */
+/** One ledger. The methods throw `StoreError` if it is missing or unreadable. */
 export interface LedgerSource {
-  /** As `skein verify --all` prints it. */
+  /** The ledger's name, as `skein verify --all` prints it. */
   readonly name: string;
   readonly isInCluster: boolean;
   length(): number;
@@ -47,7 +47,7 @@ export function storedRuns(home: string): { readonly places: Places; readonly ru
   return { places, runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run))) };
 }
 
-/** One for each partition. Only `read` needs the key of an encrypted fleet. */
+/** One ledger for each partition of the fleet. Only `read` needs the key of an encrypted fleet. */
 export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> {
   const { databases, unreached } = await cluster.stores();
   const heads = await locatedHeads(databases, cluster.fleet.name, null);

@@ -1,29 +1,33 @@
 /** Results of verifying and forking ledgers. */
 import type { LedgerReport } from '../../features/run/types.ts';
 
-/** All runs and other hosts of a repository, against their witness. */
+/**
+ * The result of verifying all ledgers of a state directory against their witness, a second key that countersigns checkpoints.
+ * `sound` means that verification passed.
+ */
 export interface FleetLedgers {
   readonly sound: boolean;
-  /** Over the last checkpoint of every run, 64 hexadecimal digits; null while nothing was countersigned. */
+  /** The Merkle root over the last checkpoint of every ledger, as 64 hexadecimal digits. Null until one is countersigned. */
   readonly root: string | null;
   readonly ledgers: readonly {
-    /** `run/12`, or another host. */
+    /** Such as `run/12`, or the name of another host. */
     readonly name: string;
     readonly sound: boolean;
     readonly entries: number;
-    /** Entries up to here are countersigned. */
+    /** The number of entries that the witness has countersigned. */
     readonly witnessed: number;
-    /** The first thing that is wrong with it. */
+    /** The first problem that was found, or null. */
     readonly finding: string | null;
-    /** Of a fleet or flow whose journal and records were compared with it. */
+    /** For a fleet or flow, the result of comparing its journal and records with the ledger. */
     readonly journal?: NonNullable<LedgerReport['journal']>;
   }[];
-  /** What concerns no ledger that is there. */
+  /** Problems that concern no existing ledger, such as a missing one. */
   readonly findings: readonly string[];
-  /** The signed root and the checkpoints under it, as one text to be kept elsewhere. */
+  /** The signed root and the checkpoints that it covers, as one text to be saved elsewhere. */
   readonly checkpoint: string | null;
 }
 
+/** The result of forking the run `from` at a ledger entry into the new run `run`. */
 export interface ForkReport {
   readonly run: string;
   readonly from: string;
@@ -32,7 +36,7 @@ export interface ForkReport {
   readonly branch: string;
 }
 
-/** Proof of one entry; all bytes in hexadecimal. */
+/** A Merkle inclusion proof for one ledger entry. All bytes are in hexadecimal. */
 export interface EntryProofReport {
   readonly origin: string;
   readonly index: number;

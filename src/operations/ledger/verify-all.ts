@@ -1,6 +1,7 @@
 /**
- * The ledgers of all runs at once, against their witness: each recomputed from its file, and none of those missing that it has
- * seen. One text speaks for all of them, so that it can be kept where nobody here can change it.
+ * `skein verify --all`: verifies every ledger of a state directory against the witness, a second key that countersigns ledger
+ * checkpoints. Each ledger is recomputed from its file, and none that the witness has seen may be missing. One signed text, the
+ * combined checkpoint, covers all ledgers, and can be saved elsewhere to detect later tampering.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,15 +25,18 @@ import type { LedgerReport } from '../../features/run/types.ts';
 import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';
 
-/** Ends a finding about a ledger that is not there. */
+/** The ending of a finding about a missing ledger. */
 export const GONE = 'was countersigned but is missing';
 
-/** `runs`: those that have a store; other hosts of this directory are known by their witness. `against`: such a text, kept elsewhere. */
+/**
+ * Verifies all ledgers. `runs` are the runs that have a store; other hosts are discovered. `against` is a combined checkpoint
+ * that was saved earlier.
+ */
 export function verifyFleet(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
   const reading = readWitness(places.witness);
   const findings = [...wrongFleet(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness')];
   const known = new Map(reading?.logs.map(({ name, origin }) => [name, origin]));
-  const kept = new Map<string, string>(); // by origin; what it does not name is newer than the text
+  const kept = new Map<string, string>(); // saved checkpoints by ledger origin; a ledger without one is newer
   if (against !== null) {
     const notes = splitNotes(against);
     const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
@@ -52,7 +56,7 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
   }
   const { stores, gone } = storesOf(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${GONE}`));
-  // Nobody signs the names, and one name leads to one file.
+  // Names are not signed, and a name resolves to only one file, so a duplicate name would hide a missing ledger.
   for (const { name, origin } of reading?.logs ?? [])
     if (known.get(name) !== origin) findings.push(`the witness has two ledgers named ${name}: one of them ${GONE}`);
   const ledgers = [...stores].map(([name, store]) => {
@@ -66,7 +70,7 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
   return { ok: true, value: { sound, root: signed === undefined ? null : hex(signed.root), ledgers, findings, checkpoint } };
 }
 
-/** One of them. `places`: of the home that it lies in, with its witness. */
+/** Verifies one ledger against the witness in `places`. A store error becomes a failed result. */
 export function judged(places: Places, name: string, store: string, kept: VerifyOptions = {}): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
@@ -90,8 +94,9 @@ export function judged(places: Places, name: string, store: string, kept: Verify
 }
 
 /**
- * Files of ledgers by name: `run/12`, `mesh/30000`, those that the witness has seen, and those of hosts that it never saw, or whose witness is gone:
- * by the name in their store, or `host/<realm>/<id>`. `gone`: it has seen them, and they are not there.
+ * Maps ledger names to store files: runs (`run/12`), meshes (`mesh/30000`), the ledgers that the witness has seen, and any other
+ * hosts, under the name in their store or `host/<realm>/<id>`. `gone` lists the ledgers that the witness has seen but that are
+ * missing.
  */
 export function storesOf(
   places: Places,
@@ -118,7 +123,9 @@ export function storesOf(
   return { stores, gone };
 }
 
-/** The better name first. Nothing where its host never finished opening it: there is no ledger yet. */
+/**
+ * The possible names of a host's ledger, best first. Empty if the host never finished opening its store, and so has no ledger.
+ */
 function namesOf(places: Places, store: string, id: string): readonly string[] {
   if (store === policyStore(places.home)) return [POLICY_LEDGER];
   try {
@@ -128,11 +135,11 @@ function namesOf(places: Places, store: string, id: string): readonly string[] {
     return [...(own === null || /^(?:run|mesh)\//.test(own) ? [] : [own]), `host/${owner.realm}/${owner.host}`];
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return [`host/?/${id}`]; // whoever reads it says what is wrong
+    return [`host/?/${id}`]; // reading the ledger later reports the error
   }
 }
 
-/** The ledger of a host that is no run: `host/<realm>/<name>`. Where it lies follows from its name, also without a witness. */
+/** The store of the ledger `host/<realm>/<name>`. The path follows from the name, so this also works without a witness. */
 export function hostStore(places: Places, name: string): string | null {
   const log = readWitness(places.witness)?.logs.find((one) => one.name === name);
   if (log !== undefined) return storeOf(places, log.origin);
@@ -148,7 +155,7 @@ function storeOf(places: Places, origin: string): string {
   return join(hostsIn(places), origin.slice(origin.lastIndexOf('/') + 1), 'store.db');
 }
 
-/** Whether one signature of the witness speaks for exactly these checkpoints. */
+/** Checks that the combined root `fleet` is signed by the witness and covers exactly these checkpoints. Returns the findings. */
 function wrongFleet(places: Places, fleet: string | null, notes: readonly string[], whose: string): readonly string[] {
   if (fleet === null) return [];
   const opened = openNote(fleet, keysBeside(places.witness), verifySignature, sha256);

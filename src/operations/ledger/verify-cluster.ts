@@ -1,4 +1,7 @@
-/** Verifies the ledgers and blobs of a fleet in PostgreSQL, against what its nodes have witnessed and against saved checkpoints. */
+/**
+ * Verifies the ledgers and blobs of a fleet in PostgreSQL, against saved checkpoints and those that its nodes have countersigned
+ * as witnesses.
+ */
 import { messageOf, SkeinError } from '../../core/kernel/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -17,19 +20,19 @@ import { GONE } from './verify-all.ts';
 const ASK_MS = 10_000;
 
 export interface VerifyClusterOptions {
-  /** Null: all. */
+  /** The partition to verify, or null for all. */
   readonly partition: string | null;
   /** Checkpoints that were saved elsewhere. */
   readonly against: string | null;
-  /** Trusted public keys, one a line. Null: those in the database. */
+  /** Trusted public keys, one per line. Null uses those in the database. */
   readonly keys: string | null;
-  /** The witness of a node that has used this home is read even while that node is down. */
+  /** A state directory. If a node has used it, that node's witness is read from it even while the node is down. */
   readonly home: string | undefined;
 }
 
 export interface ClusterLedgers extends FleetLedgers {
   readonly ledgers: readonly (FleetLedgers['ledgers'][number] & { readonly signed: number; readonly pruned: number })[];
-  /** Their ledgers and blobs were not verified, so `sound` is false. */
+  /** The regions that could not be reached. Their ledgers and blobs were not verified, so `sound` is false. */
   readonly unreached: readonly UnreachedRegion[];
   readonly blobs: number;
   /** Encrypted blobs that this process has no key for. */
@@ -46,7 +49,7 @@ interface Witness {
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
   const { fleet } = cluster;
-  // The combined root of an embedded fleet's checkpoint is signed by a witness that the cluster does not have.
+  // Skip the combined root of an embedded fleet's checkpoint: it is signed by a witness that the cluster does not have.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
     return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
@@ -130,7 +133,10 @@ export async function proveInCluster(
     : { ok: true, value: proof };
 }
 
-/** What is known outside the database and contradicts it, beyond the checkpoints of the ledgers that are there. */
+/**
+ * Finds evidence outside the database that contradicts it: a ledger with two histories, or one that was witnessed or saved but is
+ * missing.
+ */
 function contradictions(
   heads: readonly LedgerHead[],
   witnesses: readonly Witness[],
@@ -147,7 +153,7 @@ function contradictions(
       if (isWhole && !origins.has(origin) && !away.has(name)) found.add(`the ledger ${name} ${GONE}`);
   }
   const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
-  if (unreached.length > 0) return found; // the absent ones may be there
+  if (unreached.length > 0) return found; // the missing ledgers may be in an unreachable region
   if (isWhole) for (const origin of absent) found.add(`the ledger ${origin} is in the saved checkpoint but is missing here`);
   else if (absent.length > 0 && absent.length === saved.length) found.add('the saved checkpoint does not cover this ledger');
   return found;

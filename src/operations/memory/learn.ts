@@ -1,4 +1,4 @@
-/** Stores one memory that a person or a client states. */
+/** `skein memory learn`: validates a statement from a person or a client, and stores it as a memory entry. */
 import { memory } from '../../core/contracts/index.ts';
 import { type MemoryTarget, withMemory } from '../../features/memory/index.ts';
 import { failure } from '../../platform/problem.ts';
@@ -23,7 +23,7 @@ export interface Learned extends Destination {
 
 export async function learnIn(target: MemoryTarget, statement: Statement, named: string | null = null): Promise<Learned> {
   const request = learnRequest(statement);
-  // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  // In a fleet, default to the shared scope `universal`, because its agents would not see the user's private scope.
   const wanted = named ?? (isOfFleet(target) ? 'universal' : null);
   const answer = await withMemory(target, async (opened) => {
     const scope = await findScope(opened, wanted);
@@ -35,7 +35,7 @@ export async function learnIn(target: MemoryTarget, statement: Statement, named:
   return { id: answer.id ?? '', scope: answer.scope ?? '', text: request.text, ...destinationOf(target, wanted === 'universal') };
 }
 
-/** Validates the statement. The request has no scope. */
+/** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */
 export function learnRequest({ fact, confidence, tags = [], ...statement }: Statement): memory.LearnRequest {
   const text = statement.text.trim();
   if (text === '') throw failure('usage', 'skein memory learn requires text', "skein memory learn 'the build needs node 24'");

@@ -9,7 +9,10 @@ export type Recalled = Omit<memory.Recalled, 'found'> & {
 
 const DEFAULTS = { limit: 10, hops: 1, archived: false };
 
-/** Ranks of different memories cannot be compared, so their results take turns. A memory that cannot be searched becomes a gap. */
+/**
+ * Searches each memory and interleaves the results, because their ranks cannot be compared. A memory that cannot be searched is
+ * reported in `gaps`.
+ */
 export async function recallFrom(
   targets: readonly MemoryTarget[],
   asked: memory.RecallRequest,

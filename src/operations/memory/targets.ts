@@ -1,4 +1,4 @@
-/** Which memories of a state directory a request means, whether or not a program has them open. */
+/** Resolves which memories and scopes of a state directory a request refers to, whether or not a program has them open. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { hint } from '../../core/kernel/edit-distance.ts';
@@ -12,14 +12,14 @@ import {
 } from '../../features/memory/index.ts';
 import { failure, ProblemError } from '../../platform/problem.ts';
 
-/** What the result of a write says about the memory that it went to. */
+/** The memory that a write went to, as its result reports it. */
 export interface Destination {
   readonly host?: string;
-  /** It is recalled only once the memory's consensus group agrees. */
+  /** Set if the entry is only proposed, and is recalled once the memory's consensus group agrees. */
   readonly proposed?: true;
 }
 
-/** Every memory, the one without a name first; or only the `named` one. A fleet's name selects its memory too. */
+/** Returns the memory `named`, or all of them with the unnamed default first. A fleet's name selects that fleet's memory. */
 export function selectMemories(home: string, named: string | null): readonly MemoryTarget[] {
   const all = memoryTargets(home);
   if (named === null) return all;
@@ -34,14 +34,17 @@ export function selectMemories(home: string, named: string | null): readonly Mem
   );
 }
 
-/** The one memory that `action` is about. With `skipsPrograms`, the memory without a name is preferred to a program's own. */
+/**
+ * Chooses the one memory that `action` applies to. `skipsPrograms` ignores the named memories that programs opened for
+ * themselves.
+ */
 export function chooseMemory(
   home: string,
   targets: readonly MemoryTarget[],
   action: string,
   skipsPrograms: boolean,
 ): MemoryTarget {
-  // A fleet's memory is meant for its operator too.
+  // A fleet's memory stays a candidate, because its operator uses it too.
   const candidates = skipsPrograms ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
   if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {
     const hosts = candidates.map(({ options }) => options.host);
@@ -59,12 +62,15 @@ export function isOfFleet({ options }: MemoryTarget): boolean {
   return options.host?.startsWith('fleet-') === true;
 }
 
-/** Whether a program has it open. Another command does not count, because it will close it. */
+/** Whether a long-running program has the memory open. Another CLI command does not count, because it closes it soon. */
 export async function isServed({ options, stored }: MemoryTarget): Promise<boolean> {
   return stored !== null && stored.pid !== null && (await findHolder(options))?.brief === false;
 }
 
-/** Adds what the repository's runs have shown since. While a program has the memory open, that is left for a later request. */
+/**
+ * Adds the lessons of the repository's recent runs to its memory. While a program has the memory open, this is left for a later
+ * request.
+ */
 export async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
   const { learnLeftovers, rememberRuns } = await import('../../features/run/index.ts');
@@ -76,13 +82,13 @@ export async function learnFromRuns(home: string): Promise<void> {
   });
 }
 
-/** `notes` for `collective/notes~0123456789abcdef`, if only one scope has that name. */
+/** Expands a short name such as `notes` to `collective/notes~0123456789abcdef`, if exactly one scope matches. */
 export async function wholeScope(opened: MemoryAccess, scope: string): Promise<string> {
   const fitting = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
   return fitting.length === 1 ? fitting[0]! : scope;
 }
 
-/** The whole name of a scope. It must be one of `among`, or else a name that a scope can have. */
+/** Resolves a scope to its full name. Throws unless it is in `among`, or, without `among`, is a valid scope name. */
 export async function findScope(opened: MemoryAccess, named: string | null, among?: readonly string[]): Promise<string | null> {
   if (named === null) return null;
   const scope = await wholeScope(opened, named);
@@ -91,7 +97,7 @@ export async function findScope(opened: MemoryAccess, named: string | null, amon
   throw failure('usage', `there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');
 }
 
-/** The problem for any error from opening or using a memory. */
+/** Converts any error from opening or using a memory to a `ProblemError`. */
 export function memoryFailure(error: unknown): ProblemError {
   if (error instanceof ProblemError) return error;
   const { name, message } = error as Error;

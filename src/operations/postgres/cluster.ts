@@ -11,7 +11,9 @@ import { Resources } from '../resources.ts';
 
 const QUERY_MS = 10_000;
 
-/** What covers every fleet of the database. It needs neither NATS nor the name of a fleet. */
+/**
+ * The connection for what covers every fleet of the database, such as halts and policy. It needs neither NATS nor a fleet name.
+ */
 export interface ControlPlane {
   readonly database: Database;
   readonly halts: ClusterHaltLog;
@@ -34,7 +36,10 @@ export class Cluster {
     return this.#resources.get('link', () => connectCluster(this.#address));
   }
 
-  /** Without `mayCreate`, a database in which no fleet has run is taken for a mistyped URL. */
+  /**
+   * Opens the control plane. Unless `mayCreate` is set, a database in which no fleet has run is rejected as a likely mistyped
+   * URL.
+   */
   control(mayCreate = false): Promise<ControlPlane> {
     return this.#resources.get('control', async () => {
       const { store, security = {} } = this.#address;

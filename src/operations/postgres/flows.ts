@@ -1,4 +1,4 @@
-/** The partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
+/** Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../core/contracts/host.ts';
 import { readClusterApprovals, tellPartition } from '../../features/fleet/cluster/control/approvals.ts';
 import { openSigner } from '../../features/flow/signer.ts';
@@ -20,7 +20,7 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
   return {
     flows: [(await readClusterStatus(link)).flow],
     unreadable: await unreadRegions(link),
-    // The other partitions follow the first.
+    // The decision on a canary goes to the first partition, and the others follow it.
     async decide(name, canary, to, by) {
       const told = await tellPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
       return told.ok ? { ok: true, value: 'live' } : told;
@@ -57,7 +57,10 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
   };
 }
 
-/** Each partition has its own. The first has the fleet's name, which as a word means all of them. */
+/**
+ * Opens the dead letters of each partition. The first partition is named after the fleet; as user input, that name means all
+ * partitions.
+ */
 export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const fleet = link.fleet.name;
   const place = `the fleet ${fleet}`;

@@ -1,4 +1,6 @@
-/** The halts of a cluster: one order in the database, and the answer of each node. */
+/**
+ * Implements `HaltControl` for a cluster. A halt is one signed order in the database, which every node applies and acknowledges.
+ */
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
 import { ANY_KEY, haltId } from '../../core/protocol/halt-order.ts';
@@ -63,7 +65,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
         const outcome = changeOperators(record, operator, authority, ANY_KEY);
         return [outcome, record.read().authority === record.read().orders.at(-1)?.authority] as const;
       });
-      // A key that may only halt confirms nothing.
+      // No confirmation was counted, because this key may only halt.
       if (unwrap(changed).waiting === null && !isStored)
         throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
       return unwrap(changed);
@@ -111,7 +113,7 @@ async function order(
   };
 }
 
-/** While the database is away, a halt still holds in the state directory, whose node passes it on later. */
+/** The fallback while the database is unreachable: halts the local state directory, whose node passes the halt on later. */
 async function orderLocally(
   { location, home, isNode }: Cluster,
   request: HaltRequest,
@@ -122,7 +124,7 @@ async function orderLocally(
     failure('missing', `nothing was halted: ${why}`, 'run skein halt in the home of each node', details);
   if (home === null || (!isNode && !isHomeBusy(home))) throw nothing([]);
   try {
-    // A node that has lost its lease has closed its partitions, so no scope matches.
+    // Drop the `unknown` warning: a node that has lost its lease has closed its partitions, so no scope would match.
     const { unknown: _unknown, ...report } = await directoryDeployment(location, home).halts.order(request, person);
     return { ...report, cluster: { reached: false, error: why } };
   } catch (error) {
@@ -143,7 +145,10 @@ async function planHalt(cluster: Cluster): Promise<HaltPlan> {
   };
 }
 
-/** Brings a node's state directory up to date, also while the node is stopped, and runs `use`. Null if there is none for this cluster. */
+/**
+ * Copies the cluster's halts into a node's state directory, even if the node is stopped, and calls `use`. Returns null if there
+ * is no such directory.
+ */
 async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | Promise<T>): Promise<T | null> {
   const { halts } = await cluster.control();
   let mirror: HaltMirror | null = null;
@@ -154,13 +159,13 @@ async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | 
     return await use(mirror);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
-    return null; // nothing starts in a directory whose record cannot be used
+    return null; // an unusable halt record already blocks all work in that directory
   } finally {
     mirror?.close();
   }
 }
 
-/** A key that does not open stops no halt. */
+/** Opens the signing key. If the given key fails, the default key is used, so that the halt still happens. */
 function haltingSigner(key: string | null, home: string | null): Operator {
   try {
     return openSigner(key, home);

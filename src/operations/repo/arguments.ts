@@ -1,4 +1,7 @@
-/** Checks the types of the arguments of a `Fleet`'s methods, so that a wrong one rejects with `InvalidOptionError`. */
+/**
+ * Validates the arguments of the methods of `Runs` (`Fleet` is its earlier name), so that a wrong type rejects with
+ * `InvalidOptionError`.
+ */
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
 import type { Fleet } from './types.ts';
 
@@ -55,7 +58,7 @@ const resolving = is.shape({
   onResolve: is.function,
   forge: is.oneOf('github', 'gitea'),
 });
-/** Released callers may pass properties of their own. */
+/** Checks only the known properties, because callers of earlier releases may pass additional ones. */
 const delivering: OptionRule = (value, name) => {
   const { resolve, costDayMax, onResolve, forge } = (value ?? {}) as Readonly<Record<string, unknown>>;
   return options(value, name) ?? resolving({ resolve, costDayMax, onResolve, forge }, name);
@@ -69,7 +72,7 @@ const drafting = is.shape({
   onAttempt: is.function,
 });
 
-/** In the order of the parameters. */
+/** The rules for each method, in the order of its parameters. */
 const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   halt: { request },
   resumeHalt: { id: text, reason: text, key: maybeText },
@@ -132,7 +135,7 @@ export function withCheckedArguments(fleet: Fleet): Fleet {
     const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
     const checked = async (...args: readonly unknown[]): Promise<unknown> => {
       for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
-      // Where null stands for none, so does a missing argument.
+      // Pass null for an omitted argument that is nullable.
       return method(...Object.values(rules).map((rule, i) => (rule === maybeText ? (args[i] ?? null) : args[i])));
     };
     return [name, checked];

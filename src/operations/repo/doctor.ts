@@ -1,6 +1,6 @@
 /**
- * Whether this machine and this repository are fit for what Skein does, and what to do about what is not. It asks the owner of each
- * thing, detects nothing by itself, starts no agent, uses no network and changes nothing in the repository.
+ * The checks behind `skein doctor`: whether this machine and this repository can run Skein, and how to fix what is wrong. It
+ * reuses the detection code of each feature. It starts no agent, uses no network and changes nothing in the repository.
  */
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
@@ -27,16 +27,18 @@ import { GONE, storesOf } from '../ledger/verify-all.ts';
 
 export interface Finding {
   readonly about: string;
-  /** less: Skein works with less than it could, or something waits for a person. missing: runs do not start. */
+  /**
+   * `fit`: no problem. `less`: a warning, because Skein is limited or something awaits a person. `missing`: runs cannot start.
+   */
   readonly state: 'fit' | 'less' | 'missing';
   readonly what: string;
-  /** What to do; '' = nothing. */
+  /** What to do, or '' if nothing is needed. */
   readonly next: string;
 }
 
-const FILES_MIN = 1024; // what Linux gives every program, and what test runners are made for
-const CLOCK_BEHIND_MS = 60_000; // records of this machine cannot be newer than now
-const SHOWN_MAX = 5; // of one kind: the next ones say the same
+const FILES_MIN = 1024; // the Linux default, which test runners assume
+const CLOCK_BEHIND_MS = 60_000; // a record that is further in the future than this suggests a wrong clock
+const SHOWN_MAX = 5; // findings shown per kind; further ones are only counted
 
 const fit = (about: string, what: string): Finding => ({ about, state: 'fit', what, next: '' });
 const less = (about: string, what: string, next: string): Finding => ({ about, state: 'less', what, next });
@@ -108,13 +110,13 @@ async function agentsHere(): Promise<readonly Finding[]> {
     if (hidden !== null)
       return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
     if (seen !== null) return fit(name, `on PATH, login: ${seen}`);
-    // A keychain shows its names to nobody, and who has one agent that works may keep another for later.
+    // This is no warning on macOS, whose keychain cannot be inspected, or if another agent is ready to use.
     const what = 'on PATH, but no login was found';
     return process.platform === 'darwin' || ready.length > 0 ? fit(name, what) : less(name, what, next);
   });
 }
 
-/** As programs of agents get it: Node has raised its own limit before. */
+/** Checks the open-file limit that child processes inherit, which Node has already raised for itself. */
 async function openFiles(): Promise<Finding> {
   const { stdout } = await direct(['sh', '-c', 'ulimit -n'], {
     cwd: '/',
@@ -140,12 +142,12 @@ function extras(cwd: string): Finding {
   );
 }
 
-/** What a run without tasks would say before it starts. */
+/** The findings from preparing a run without tasks: its checks, its concurrency and its notes. */
 export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   if (!prepared.ok) return [missing('run', prepared.problem)];
   const { spec, unavailable, notes } = prepared.value;
   const { agentsMax, checksMax } = spec.limits;
-  // Said as findings of their own.
+  // These notes are reported as separate findings.
   const said = new Set([...unavailable.map(unavailableNote), NO_CHECKS]);
   return [
     ...unavailable.map(({ check, cause, todo }) => less(check, cause, todo)),
@@ -156,7 +158,7 @@ export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   ];
 }
 
-/** What Skein keeps in this repository, and what is halted there. `runs`: newest first. */
+/** Checks the state directory: disk space, runs, stores, the clock and active halts. `runs` is sorted newest first. */
 export async function examineHome(
   repository: string,
   runs: readonly RunRow[],
@@ -193,7 +195,10 @@ function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Fin
   return [less(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
 }
 
-/** Of hosts that are no runs only what is wrong: one that was killed goes on by itself when it is opened. */
+/**
+ * Finds missing or unreadable stores of hosts other than runs, and the time of their newest commit. A killed host is no problem,
+ * because it recovers when it is opened.
+ */
 function hostsIn(
   places: ReturnType<typeof placesOf>,
   runs: readonly RunRow[],

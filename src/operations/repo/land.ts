@@ -15,7 +15,7 @@ import type {
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
 import { type Site, storedRun } from './run-records.ts';
 
-// A host that is starting or closing owns the store, but does not listen.
+// Retries of a ledger write: a host that is starting or closing owns the store, but does not listen.
 const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
@@ -49,7 +49,7 @@ export async function land(
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
 }
 
-/** Writes what has left the machine to the run's ledger. Returns a sentence if that failed. */
+/** Records outward actions, such as pushes and pull requests, in the run's ledger. Returns a warning if that failed. */
 export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
   for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
     const actions = all.slice(start, start + ACTIONS_PER_MESSAGE);
@@ -59,7 +59,7 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
   return [];
 }
 
-/** Tells the run's host, or opens the run for it. Returns why that failed, or null. */
+/** Appends an entry through the run's live host, or reopens the ended run to do so. Returns why that failed, or null. */
 async function record(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
   const { personOf, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
   const entry = entryBy(await personOf(site.repository, by));
@@ -111,7 +111,7 @@ export async function publishTasks(
   );
 }
 
-/** Also records what a command that failed has sent. */
+/** Calls `send` and records its outward actions in the ledger, even if it fails. */
 async function recording<T>(
   site: Site,
   run: string,

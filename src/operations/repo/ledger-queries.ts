@@ -118,7 +118,7 @@ function ledgerPath(site: Site, name: string): string {
   return (name.startsWith('host/') ? hostStore(site.places, name) : null) ?? site.places.store(name);
 }
 
-/** Calls `look` if the ledger exists, and turns a store error into an outcome. */
+/** Calls `look` if the ledger exists, and turns a store error into a failed outcome. */
 async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | Promise<Outcome<T>>): Promise<Outcome<T>> {
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) {

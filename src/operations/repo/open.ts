@@ -78,18 +78,18 @@ async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
 
 const sites = new WeakMap<Fleet, Site>();
 
-/** The same directory, whose halt orders name the person for whom a server signs. */
+/** Returns a view of the same directory whose halt orders name the person for whom a server signs. */
 export function actingFor(fleet: Fleet, person: string): Fleet {
   const site = sites.get(fleet);
   return site === undefined ? fleet : fleetAt({ ...site, halts: new Halts(site.places, person) });
 }
 
-/** The same repository, where every run that is started, resumed, replied to or reviewed uses `memory` in place of the repository's. */
+/** Returns a view of the same repository in which runs use `memory` instead of the repository's own memory. */
 export function usingMemory(runs: Fleet, memory: AgentMemory): Fleet {
   return fleetAt({ ...sites.get(runs)!, memory });
 }
 
-/** Writes notifications to the run's ledger. Returns a sentence if that failed. */
+/** Records sent notifications in the run's ledger. Returns a warning if that failed. */
 export function recordNotifications(runs: Fleet, run: string, sent: Parameters<typeof recordSent>[2]): Promise<string[]> {
   return recordSent(sites.get(runs)!, run, sent);
 }

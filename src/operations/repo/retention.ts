@@ -108,7 +108,7 @@ export async function pruneRuns(
 ): Promise<readonly string[]> {
   const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
   const pruned: string[] = [];
-  // A fleet removes its own runs, and may have hundreds open.
+  // Skip the runs of a fleet's coding agent: the fleet removes them itself, and may have hundreds open.
   const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
   for (const [index, row] of rows.entries()) {
     const over = row.phase === 'finished' || row.phase === 'stopped';
@@ -120,7 +120,7 @@ export async function pruneRuns(
   return pruned;
 }
 
-/** Killed between getting its number and writing its first record, so there is nothing to keep. */
+/** Whether the run was killed between getting its number and writing its first record, so that there is nothing to keep. */
 async function neverStarted(site: Site, { run, phase }: RunRow): Promise<boolean> {
   if (phase !== 'unreadable') return false;
   const stored = await storedRun(site, run);

@@ -23,8 +23,8 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
 }
 
 /**
- * The scopes of everything that runs if none matches the halted one, which suggests a typo. Null if one matches, if the scope names a
- * stopped host, or if that cannot be known.
+ * If the halted scope matches nothing that is running, which suggests a typo, returns the scopes that do exist. Returns null if
+ * it matches, names a stopped host, or cannot be checked.
  */
 async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltReport): Promise<readonly string[] | null> {
   if (/^(?:global|run\/.*)$/.test(scope) || answers.some(({ stopped }) => stopped.length > 0)) return null;
@@ -41,7 +41,8 @@ async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltR
     if (!stored.ok || scope.startsWith('room/')) return null;
     const { spec } = stored.value.view.run;
     const ofRun = haltScopes(spec, agentsOf(spec));
-    if (withAncestors([scope]).some((one) => ofRun.includes(one))) return null; // sub-agents are named as they start
+    // Sub-agents get their names only when they start, so a parent's match counts.
+    if (withAncestors([scope]).some((one) => ofRun.includes(one))) return null;
     for (const one of ofRun) known.add(one);
   }
   if (known.has(scope)) return null;

@@ -16,11 +16,11 @@ const VIEWS_KEPT = 4;
 
 export interface RunSnapshot {
   readonly view: RunView;
-  /** Whether a process works on it. */
+  /** Whether a process is running it. */
   readonly live: boolean;
   /** The time of its last commit. */
   readonly asOf: number;
-  /** If it is the run of a fleet's task: the id by which the fleet knows it. */
+  /** For the run of a fleet's coding task, the id by which the fleet knows it. */
   readonly runId: string | undefined;
 }
 
@@ -29,7 +29,9 @@ interface Kept<T> {
   readonly value: T;
 }
 
-/** `T` is what is kept of every run, so it should be small. Whole runs are kept only for the few that were read last. */
+/**
+ * Caches a digest `T` of every run, so `T` should be small. Full snapshots are cached only for the few runs that were read last.
+ */
 export class RunReader<T> {
   readonly #site: Site;
   readonly #digest: (run: string, found: Outcome<RunSnapshot>) => T;
@@ -46,7 +48,7 @@ export class RunReader<T> {
     return this.#site.places;
   }
 
-  /** Newest first. */
+  /** The run numbers, newest first. */
   async numbers(): Promise<string[]> {
     const names = await readdir(join(this.#site.places.home, 'runs')).catch(() => [] as string[]);
     for (const run of this.#digests.keys()) if (!names.includes(run)) this.#digests.delete(run);
@@ -70,7 +72,7 @@ export class RunReader<T> {
     return value;
   }
 
-  /** Yields to the event loop between runs. */
+  /** Returns the digests of these runs. Yields to the event loop between runs. */
   async digests(runs: readonly string[]): Promise<T[]> {
     const found: T[] = [];
     for (const run of runs) {
@@ -84,7 +86,7 @@ export class RunReader<T> {
     return found;
   }
 
-  /** Null if the store cannot be read; `storedRun` then says why. */
+  /** A value that changes with each commit. Null if the store cannot be read; `storedRun` then reports why. */
   #stamp(run: string): string | null {
     try {
       return JSON.stringify(readStore(this.#site.places.store(run), []));

@@ -20,7 +20,7 @@ import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { gaugesOf } from '../../features/run/gauges.ts';
 
-/** The repository that a fleet operates on. */
+/** The repository that the run operations work on, with its paths (`places`) and its halts. */
 export interface Site {
   readonly io: GitIo;
   /** Absolute path of the top of the working tree. */
@@ -29,7 +29,7 @@ export interface Site {
   readonly hasGit: boolean;
   readonly places: Places;
   readonly halts: Halts;
-  /** What agents use in place of the repository's memory. */
+  /** The memory that agents use instead of the repository's. */
   readonly memory?: AgentMemory;
 }
 
@@ -41,7 +41,7 @@ export interface StoredRun {
 export const HOST_ANSWERS_MS = 3000;
 const STARTING_MS = 30_000; // a younger run without a record is reported as starting, not as dead
 
-/** Newest first. */
+/** Lists the runs, newest first. */
 export async function listRuns(site: Site, isListed: (run: string) => boolean = () => true): Promise<readonly RunRow[]> {
   const names = await readdir(join(site.places.home, 'runs')).catch(() => [] as string[]);
   const numbers = names.filter((name) => /^[1-9]\d{0,8}$/.test(name));
@@ -148,7 +148,7 @@ export function siteOfRun(site: Site, run: string): Omit<ReviewSite, 'open'> {
   return { repository: site.repository, places: site.places, read };
 }
 
-/** Oldest first. */
+/** The runs that have a store, oldest first. */
 export async function runsWithStore(site: Site): Promise<readonly string[]> {
   const runs = (await listRuns(site)).map(({ run }) => run).filter((run) => existsSync(site.places.store(run)));
   return runs.toReversed();

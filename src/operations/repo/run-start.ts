@@ -33,7 +33,7 @@ import type {
 import { type Site, siteOfRun, storedRun, runsWithStore, agentsOf, liveProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
 
-// Starting a run removes those beyond both bounds, unless they hold unmerged or unreviewed work.
+// Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
 const RUNS_KEPT = 20;
 const DAYS_KEPT = 7;
 
@@ -89,7 +89,7 @@ export async function startRun(
     listen,
     machines: others.value,
   });
-  if (!live.ok) await dropRun(site, run, { force: false }); // it holds nothing yet
+  if (!live.ok) await dropRun(site, run, { force: false }); // the run has no work yet
   // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
   else void import('../../features/run/run-memory.ts').then(({ rememberRuns }) => rememberRuns(site.repository)).catch(() => 0);
   return live;

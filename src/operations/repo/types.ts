@@ -109,15 +109,16 @@ export interface Runs {
   /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */
   addTask(run: string, task: NewTask, options?: AddTaskOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /**
-   * Adds the tasks of a task file to a live run; `-` is standard input. Nothing is added unless all of them are valid. Tasks that the run
-   * already has with the same id and content are skipped, so a call that was interrupted can be repeated.
+   * Adds the tasks of a task file to a live run; `-` is standard input. Nothing is added unless all of them are valid. Tasks that
+   * the run already has with the same id and content are skipped, so an interrupted call can be repeated.
    */
   addTasks(run: string, file: string, options?: AddTaskOptions): Promise<Outcome<AddedTasks>>;
   /** Cancels one task of a live run for good: its agent is stopped, its change does not land, and its dependents are blocked. */
   cancelTask(run: string, task: string, options?: TaskEditOptions): Promise<Outcome<RunView['tasks'][number]>>;
   /**
-   * Gives a task a message in any state, with the edits in its checkout; `text` may be empty if there are edits. Its agent continues its
-   * session. Resolves once the reply is durable. A run that has ended is resumed in this process, under its own limits.
+   * Sends a message to a task in any state, together with the edits in its checkout; `text` may be empty if there are edits. Its
+   * agent continues its session. Resolves once the reply is durable. A run that has ended is resumed in this process, under its
+   * own limits.
    */
   reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
   /**
@@ -125,7 +126,7 @@ export interface Runs {
    * conflicts or the checks fail. Resolves once the request is durable, and resumes the run like `reply`. Default `id`: made from the commit.
    */
   merge(run: string, commit: string, options?: MergeOptions): Promise<Outcome<Merged>>;
-  /** Creates or updates a checkout of a task's work for a person to edit. `reply` hands the edits in. */
+  /** Creates or updates a checkout of a task's work for a person to edit. `reply` submits the edits. */
   open(run: string, task: string): Promise<Outcome<TaskCheckout>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;

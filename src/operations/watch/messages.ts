@@ -1,15 +1,18 @@
-/** The messages between the agents of the watch service. Each ticket is an ordering key. */
+/**
+ * The messages between the agents of `skein watch`, the fleet that turns tickets into pull requests. The ticket is the ordering
+ * key.
+ */
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import type { StepOptions } from '../../features/flow/index.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
 
-/** An outage, a rate limit or an expired token holds a ticket up for as long as it lasts, and loses nothing. */
+/** Retries a step without limit, so that an outage, a rate limit or an expired token only delays a ticket. */
 export const PATIENT: StepOptions = { maxAttempts: Infinity, backoff: { initialMs: 1000, maxMs: 300_000 }, timeoutMs: 600_000 };
 
 const ticket = Type.String({ minLength: 1 });
 const BY_TICKET = { orderingKey: 'ticket' } as const;
 
-/** Looks for changes. The result is the pause until the next one, in milliseconds. */
+/** Polls the tracker for changes. The result is the pause until the next poll, in milliseconds. */
 export const Poll: Contract<object, number> = defineContract('watch.intent.poll.v1', Type.Object({}), { result: Type.Number() });
 
 /** The ticket or its pull request may have changed. With `isLocal`, only its run has. */
@@ -35,7 +38,7 @@ export const Work: Contract<{ ticket: string; key: string; request: CodingReques
 /** The `key` of a `Work` that a person has sent from the console. */
 export const FROM_PERSON = 'person';
 
-/** How the `Work` with this key has ended. */
+/** The result of the `Work` with this key. */
 export const Worked: Contract<{ ticket: string; key: string; verdict?: CodingVerdict; error?: string }> = defineContract(
   'watch.event.worked.v1',
   Type.Object({

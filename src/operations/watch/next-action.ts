@@ -1,4 +1,10 @@
-/** Decides the next thing to do for an active ticket. Pure: it looks only at the stored state and at what was just read. */
+/**
+ * Decides what `skein watch` does next for an active ticket. It is a pure function of the stored state and the latest
+ * observation.
+ *
+ * A round is one call of the coding agent. An action's `handles` lists the inputs, such as comments, that it marks as handled.
+ * Only the text of trusted authors reaches the agent; `withheld` is text that was kept from it.
+ */
 import { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { CommitCheck } from '../../features/forges/index.ts';
@@ -16,12 +22,12 @@ export interface Rules {
 export interface RoundAction {
   readonly is: 'round';
   readonly handles: Handled;
-  /** For the first round. */
+  /** The task's title and text, for the first round. */
   readonly task?: NonNullable<TicketState['task']>;
   readonly reply?: { readonly text: string; readonly by: string };
   readonly approve?: { readonly by: string; readonly change: string };
   readonly update?: true;
-  /** The checks that the reply is to report. */
+  /** The failed checks to report to the agent. */
   readonly failed?: readonly CommitCheck[];
   readonly isFeedback?: boolean;
 }
@@ -31,7 +37,7 @@ export type Action =
   | { readonly is: 'wait'; readonly status: Status; readonly handles?: Handled }
   | { readonly is: 'report'; readonly handles: Handled; readonly withheld: Withheld }
   | { readonly is: 'retry'; readonly handles: Handled }
-  /** Text that is too long for a reply. */
+  /** Rejects a comment that is too long for a reply. */
   | { readonly is: 'refuse'; readonly handles: Handled; readonly by: string; readonly chars: number }
   | { readonly is: 'publish'; readonly handles: Handled; readonly content: string }
   | { readonly is: 'merge'; readonly head: string };
@@ -46,7 +52,7 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   if (state.round !== null) return wait({ state: 'working' });
   const given = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
   const missed = seen.withheld.filter(({ id }) => !given.includes(id));
-  // Until the first round, the status speaks for the description.
+  // Before the first round, a withheld description (`at` is null) is reported by the ticket's status instead.
   const withheld = missed.find((one) => !given.includes(reportId(one)) && (one.at !== null || state.task !== null));
   if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
   const retries = fresh.filter(({ command }) => command === 'retry');
@@ -57,7 +63,7 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   if (verdict === null || state.isInterrupted) return fromPeople(state, seen, fresh) ?? { is: 'round', handles: {} };
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
-  // An approval counts only for what was published before it.
+  // Publish new work first, and discard earlier approvals: an approval counts only for what was published before it.
   if (rules.hasForge && verdict.commit !== null && content !== state.published)
     return { is: 'publish', content, handles: { remarks: idsOf(fresh.filter(isApproval)) } };
 
@@ -85,7 +91,7 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
 }
 
-/** If a stranger wrote the ticket, the named people's comments are the whole task. */
+/** Starts the task. If an untrusted author wrote the ticket, the comments of trusted people are the whole task. */
 function firstRound({ description, blockers, withheld }: Observation, fresh: readonly Remark[]): Action {
   if (blockers.length > 0) return wait({ state: 'blocked', blockers });
   const remarks = fresh.filter(isMessage);
@@ -110,7 +116,7 @@ function firstRound({ description, blockers, withheld }: Observation, fresh: rea
   };
 }
 
-/** As many messages as fit into one reply. The others follow in the next round. */
+/** A round with as many new comments and edits as fit into one reply. The rest follow in the next round. */
 function fromPeople({ handled }: TicketState, { description }: Observation, fresh: readonly Remark[]): Action | null {
   const isEdited =
     description !== null && (description.title !== handled.description?.title || description.text !== handled.description.text);
@@ -131,8 +137,9 @@ function fromPeople({ handled }: TicketState, { description }: Observation, fres
   };
 }
 
+/** A round that resolves a merge conflict or fixes failed CI checks, once for each head commit. */
 function fromForge({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
-  // A reply would withdraw a held change, and a task that is not done waits for a person.
+  // Skip a held change, which a reply would withdraw, and a task that is not done, which waits for a person.
   if (pull === null || pull.head !== verdict.commit || verdict.state === 'held' || verdict.state === 'not-done') return null;
   if (pull.hasConflict === true && handled.conflictHead !== pull.head)
     return { is: 'round', update: true, handles: { conflictHead: pull.head } };
@@ -142,7 +149,7 @@ function fromForge({ handled }: TicketState, { pull }: Observation, verdict: Cod
     : null;
 }
 
-/** What a merge waits for; null if nothing. */
+/** Returns what the merge is waiting for, or null if the pull request can be merged. */
 function mergeObstacle(
   seen: Observation,
   fresh: readonly Remark[],
@@ -162,7 +169,8 @@ function mergeObstacle(
   const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
   if (latest.some((one) => fresh.includes(one))) return null;
-  // An agent that only answered a comment may not have satisfied it, and whoever pushed to the branch may not be a named person.
+  // Require a review if the agent only answered a comment, which may not settle it, or if someone else, possibly untrusted,
+  // pushed to the branch.
   if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';
   // CI takes a moment to report its first job, and until then looks the same as no CI.
   return pull.checks.length > 0 ? null : 'a passing CI check or an approving review';
