@@ -1,14 +1,17 @@
-/** Reads a ticket and its pull request, and drops all text that is not from named people. Nothing else in the service reads them. */
+/**
+ * Reads a ticket and its pull request for `skein watch`, and drops all text that is not from named people: the accounts that are
+ * configured to steer work. No other module reads tickets, so untrusted text never reaches the agent.
+ */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/forges/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 
 const COMMAND = /^\s*`?\/skein[ \t]+(retry|approve)\b[ \t]*([0-9a-f]{7,64})?`?/i;
 
-/** A task of a file also has attributes. */
+/** A ticket. One that comes from a task file also has attributes. */
 export type TaskTicket = Ticket & Pick<CodingRequest, 'attributes'>;
 
-/** What a named person wrote. */
+/** A comment or review from a named person. */
 export interface Remark extends Omit<Comment, 'authors'> {
   readonly by: string;
   readonly command?: 'retry' | 'approve';
@@ -24,7 +27,7 @@ export interface Description {
 
 /** A named person's text that someone else has edited, or may have. The text itself is not kept. */
 export interface Withheld {
-  /** The comment's id, or `descriptionId`. */
+  /** The comment's id, or the result of `descriptionId` for the ticket's description. */
   readonly id: string;
   readonly by: string;
   /** When the comment was written. Null for the ticket's title and description. */
@@ -32,35 +35,35 @@ export interface Withheld {
 }
 
 export interface Observation {
-  /** It is open, and a named person has labelled it. */
+  /** Whether the ticket is open and a named person has labelled it. */
   readonly isActive: boolean;
-  /** The account that labelled it, if that is not a named person. */
+  /** The account that labelled the ticket, if that is not a named person. */
   readonly stranger: string | null;
-  /** Null if someone else wrote or edited it. */
+  /** The title and description, or null if someone who is not a named person wrote or edited them. */
   readonly description: Description | null;
   readonly reference: string;
   readonly url?: string;
   readonly blockers: readonly string[];
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
-  /** From the ticket and the pull request, oldest first. */
+  /** The remarks on the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
   readonly withheld: readonly Withheld[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
-  /** Of the ticket's run, if it is on this machine. */
+  /** The version of the ticket's run, if it is on this machine. */
   readonly runVersion: string | null;
 }
 
 export interface Sources {
   readonly tracker: Tracker;
   readonly forge: Forge | null;
-  /** In lower case. */
+  /** The accounts of the named people, in lower case. */
   readonly people: ReadonlySet<string>;
   readonly runVersions: () => Promise<ReadonlyMap<string, string>>;
 }
 
 export async function observe(sources: Sources, id: string, pullNumber: number | null): Promise<Observation> {
   const { tracker, forge, people } = sources;
-  // The ticket first: a merge closes it, and must then be seen as the reason.
+  // Read the ticket first. A merge closes it, so if it is closed, the pull request that is read next shows the merge.
   const ticket: TaskTicket | null = await tracker.read(id);
   const read = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
   const isNamed = (account: string): boolean => people.has(account.toLowerCase());
@@ -96,7 +99,7 @@ export function descriptionId({ title, text }: Pick<Description, 'title' | 'text
   return `description-${sha256Hex(JSON.stringify([title, text])).slice(0, 16)}`;
 }
 
-/** The coding agent's task for a ticket. It is also valid in the name of a branch. */
+/** The key of the coding agent's task for a ticket. It is also valid in a branch name. */
 export function taskKey(id: string): string {
   const safe = id.replaceAll(/[^\w-]+/g, '-').slice(0, 64);
   return `ticket-${safe}${safe === id ? '' : `-${sha256Hex(id).slice(0, 6)}`}`;
@@ -106,7 +109,7 @@ export function branchOf(id: string): string {
   return `skein/${taskKey(id)}`;
 }
 
-/** A command is a remark of its own, and what follows it is another. */
+/** Splits a comment into a remark for its `/skein` command, if it has one, and a remark for the remaining text. */
 function remarksOf({ authors, text, ...comment }: Comment): Remark[] {
   const by = authors[0]!;
   const [line, command, change] = COMMAND.exec(text) ?? [];

@@ -1,4 +1,7 @@
-/** Opens the tracker and the forge that a repository's `skein.yaml` names, and keeps their tokens from other programs. */
+/**
+ * Opens the ticket tracker and the forge (such as GitHub) that a repository's `skein.yaml` names for `skein watch`, and hides
+ * their tokens from other programs.
+ */
 import { existsSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -14,16 +17,16 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | 'people' | 'base' | 'remote'> {
   readonly clients: readonly ServiceClient[];
-  /** Where the tickets come from, in words. */
+  /** A description of where the tickets come from. */
   readonly origin: string;
   /** A fleet name that is the same for every clone of the repository. */
   readonly name: string;
 }
 
 const EXAMPLE = 'add to skein.yaml, for example:  forge: github  and  watch: { people: [octocat] }';
-const TOKEN_CHARS_MIN = 16; // a shorter value could be part of another by chance
+const TOKEN_CHARS_MIN = 16; // a shorter token could occur in another variable by chance
 
-/** Throws `ProblemError`. A service that is down is no reason to refuse, but a token that it rejects is. */
+/** Opens the sources. Throws `ProblemError` for invalid settings or a rejected token, but not for a service that is down. */
 export async function sourcesOf(
   { repository, home }: Runs,
   { forge: kind, watch = {} }: SkeinFile,
@@ -31,7 +34,7 @@ export async function sourcesOf(
   isClustered: boolean,
 ): Promise<WatchSources> {
   const { tickets: source, merge = false } = watch;
-  // Pasted text looks like the service's label or account, and would match nothing.
+  // Normalize pasted text, which can look identical to the service's label or account and yet match nothing.
   const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
   const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
   const team = /^linear:(.+)$/.exec(source ?? '')?.[1];
@@ -95,8 +98,9 @@ export async function sourcesOf(
 }
 
 /**
- * Deletes the tokens from the environment, once the clients have them, so that no setting can pass one to an agent. Returns the names
- * of other variables that held the same value. The names of token files stay, because the sandbox hides those files by them.
+ * Deletes the tokens from the environment once the clients have them, so that no setting can pass one to an agent. Returns the
+ * names of the other variables that contained a token. Variables that name token files stay, because the sandbox uses them to
+ * hide those files.
  */
 export function removeTokens(env: Record<string, string | undefined>): string[] {
   const names = FORGE_SECRET_VARIABLES.filter((name) => !name.endsWith('_FILE'));

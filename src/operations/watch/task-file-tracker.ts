@@ -1,4 +1,7 @@
-/** The open tasks of a task file or folder as tickets. The file is only read; which tasks are merged is kept in the state directory. */
+/**
+ * A tracker for `skein watch` that presents the open tasks of a task file or folder as tickets. The file is only read; the list
+ * of merged tasks is kept in the state directory.
+ */
 import { appendFile, mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
@@ -7,7 +10,9 @@ import { ForgeError, type Ticket, type Tracker } from '../../features/forges/ind
 import { readTasks } from '../../features/run/index.ts';
 import type { TaskTicket } from './observation.ts';
 
-/** Whoever can write the file may start work. No forge allows a space in the name of an account. */
+/**
+ * The author of these tickets, trusted because writing the file needs access. The space keeps it distinct from any forge account.
+ */
 export const FILE_AUTHOR = 'task file';
 const NO_TASKS = /the file (?:is empty|contains no task|has no task)|no Markdown file in the folder/;
 
@@ -31,7 +36,7 @@ export function taskFileTracker(path: string, doneFile: string): Tracker {
   return {
     versions: async () => new Map([...(await reload())].map(([id, ticket]) => [id, sha256Hex(JSON.stringify(ticket))])),
     read: async (id) => (await (latest ?? reload())).get(id) ?? null,
-    comment: async () => {}, // the log of the service has the status
+    comment: async () => {}, // a file has no comments; the status is in the log of `skein watch`
     complete: async (id) => {
       await mkdir(dirname(doneFile), { recursive: true });
       await appendFile(doneFile, `\n${id}\n`, { flush: true });

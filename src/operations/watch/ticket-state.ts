@@ -1,55 +1,55 @@
-/** What the service stores for each ticket. */
+/** The state that `skein watch` stores for each ticket. A round is one call of the coding agent for the ticket. */
 import type { CodingVerdict } from '../coding/contract.ts';
 import type { Description } from './observation.ts';
 
-/** What a round takes care of. It is stored only when the round succeeds, so one that was stopped is repeated. */
+/** The inputs that a round handles. They are stored only when the round succeeds, so a stopped round is repeated. */
 export interface Handled {
-  /** The description that the agent has. */
+  /** The description that the agent was given. */
   readonly description?: Description;
-  /** Ids of remarks. */
+  /** The ids of the handled comments and reviews. */
   readonly remarks?: readonly string[];
-  /** The commits whose CI failure and conflict the agent was given. */
+  /** The commit whose CI failure the agent was given. `conflictHead` is the same for a merge conflict. */
   readonly failedHead?: string | null;
   readonly conflictHead?: string | null;
-  /** The version of the run, and the commit that a person pushed, that were taken in. */
+  /** The version of the run that was last picked up. `pushedHead` is the last commit from someone else that was merged. */
   readonly runVersion?: string;
   readonly pushedHead?: string;
 }
 
 /** One call of the coding agent. */
 export interface Round {
-  /** The message to cancel. */
+  /** The id of the round's `Work` message, by which it can be cancelled. */
   readonly message: string;
   readonly key: string;
   readonly handles: Handled;
 }
 
 export interface TicketState {
-  /** What the task starts with, here or on another node. Null until the first round. */
+  /** The title and text that the task starts with, also after a restart on another node. Null until the first round. */
   readonly task: { readonly title: string; readonly text: string } | null;
   readonly round: Round | null;
-  /** The message of the latest round. */
+  /** The id of the latest round's message. */
   readonly work: string | null;
   readonly handled: Handled;
   readonly verdict: CodingVerdict | null;
-  /** The commits that were pushed for it, newest last. A forge shows an earlier one for a moment after a push. */
+  /** The commits that were pushed for the ticket, newest last. A forge may still show an earlier one just after a push. */
   readonly heads: readonly string[];
   readonly pull: { readonly number: number; readonly url: string } | null;
-  /** Identifies the content that the pull request has. */
+  /** A hash of the content that was last published in the pull request. */
   readonly published: string;
-  /** The rounds of feedback on the pull request since the last `/skein retry`. */
+  /** The number of feedback rounds on the pull request since the last `/skein retry`. */
   readonly feedbackRounds: number;
-  /** Why it waits for `/skein retry`. */
+  /** The error for which the ticket waits for `/skein retry`, or null. */
   readonly failure: string | null;
-  /** `/skein retry` was accepted, and no round has started since. */
+  /** Whether `/skein retry` was accepted and no round has started since. */
   readonly isRetried: boolean;
-  /** A round was stopped or has failed, so the verdict is out of date. */
+  /** Whether a round was stopped or has failed, so that the verdict is out of date. */
   readonly isInterrupted: boolean;
   /** How often the forge has refused to merge the current commit. */
   readonly mergeRefusals: number;
-  /** Identifies the status that the ticket shows. */
+  /** A key for the status that was last written to the ticket, so that it is not written again. */
   readonly shown: string;
-  /** That status, for the board of tasks. */
+  /** The same status, for the console's task board. */
   readonly card?: {
     readonly title: string;
     readonly url: string;
@@ -57,7 +57,7 @@ export interface TicketState {
     readonly summary: string;
     readonly at: number;
   };
-  /** Since when it is closed or unlabelled, and when its pull request was seen merged. */
+  /** When the ticket was closed or lost its label. `mergedAt` is when its pull request was seen merged. */
   readonly stoppedAt: number | null;
   readonly mergedAt: number | null;
 }

@@ -1,4 +1,7 @@
-/** The words of the service: what it tells the agent, and what it writes on tickets. */
+/**
+ * The texts of `skein watch`: its messages to the agent, and its comments on tickets. Named people are the accounts that may
+ * steer work.
+ */
 import { work } from '../../core/contracts/index.ts';
 import type { CommitCheck } from '../../features/forges/index.ts';
 import type { Description, Remark, Withheld } from './observation.ts';
@@ -15,7 +18,7 @@ export type Status =
 export interface StatusText {
   /** One line of plain text. */
   readonly summary: string;
-  /** The agent's words or an error. */
+  /** The agent's message or an error. */
   readonly detail: string;
   /** Markdown: what a person has to do. Empty if nothing. */
   readonly next: string;
@@ -69,7 +72,10 @@ export function statusText(status: Status, { verdict, pull }: TicketState, branc
   }
 }
 
-/** The one comment that is kept up to date. What needs a person is in a comment of its own, because edits notify nobody. */
+/**
+ * The status comment, which is edited in place. A request for action gets a comment of its own, because edits send no
+ * notifications.
+ */
 export function statusComment({ summary, detail, next }: StatusText, { pull, verdict }: TicketState): string {
   const facts = [
     ...(pull === null ? [] : [`Pull request: ${pull.url}`]),
@@ -101,7 +107,10 @@ export function editText({ title, text }: Description): string {
   return `The ticket was edited. It now reads:\n\n${title}\n\n${text}`.trim();
 }
 
-/** `logs` belong to the first checks. Each check gets an equal share of one reply, for the end of its output. */
+/**
+ * The reply that reports failed CI checks. `logs` belong to the first checks in `failed`. Each gets an equal share of the reply,
+ * filled with the end of its output.
+ */
 export function failureText(failed: readonly CommitCheck[], logs: readonly (string | null)[]): string {
   const share = Math.floor((work.REPLY_CHARS_MAX - 500) / logs.length) - 250;
   const reports = logs.map((log, i) => {
@@ -118,7 +127,7 @@ export function failureText(failed: readonly CommitCheck[], logs: readonly (stri
   );
 }
 
-/** In a code block, text forms no markup, mentions nobody and closes no ticket. */
+/** Wraps text in a code block, where it cannot form markup, mention a user or close a ticket. */
 function fenced(text: string): string {
   const longest = (text.match(/`+/g) ?? []).reduce((most, { length }) => Math.max(most, length), 2);
   return text.trim() === '' ? '' : `${'`'.repeat(longest + 1)}text\n${text.trim()}\n${'`'.repeat(longest + 1)}`;

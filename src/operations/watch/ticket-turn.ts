@@ -1,4 +1,7 @@
-/** Brings one ticket up to date: reads it, and carries out what `nextAction` decides, each effect as a step that is safe to repeat. */
+/**
+ * Brings one ticket of `skein watch` up to date: reads it, and carries out what `nextAction` decides. Each effect is a durable
+ * step that is safe to repeat. A round is one call of the coding agent.
+ */
 import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
 import type { RunningFleet } from '../../features/fleet/index.ts';
 import { type AgentContext, NonRetryableError, type Step } from '../../features/flow/index.ts';
@@ -32,7 +35,7 @@ export class TicketTurn {
     [this.#service, this.#ctx, this.#id, this.#state] = [service, ctx, id, ctx.state];
   }
 
-  /** Returns the state to store, or null once nothing is left of the ticket. */
+  /** Returns the state to store, or null if the ticket can be forgotten. */
   async run(): Promise<TicketState | null> {
     let seen = await this.#observe();
     this.#about = { title: seen.description?.title ?? this.#state.task?.title ?? '', url: seen.url ?? '' };
@@ -51,7 +54,7 @@ export class TicketTurn {
     return this.#state;
   }
 
-  /** Returns what to decide by next, or null to end the turn. */
+  /** Performs an action. Returns the observation for the next decision, or null to end the turn. */
   async #act(action: Action, seen: Observation): Promise<Observation | null> {
     const { tracker, forge, base } = this.#service;
     if (action.is !== 'round' && 'handles' in action) this.#state = withHandled(this.#state, action.handles);
@@ -102,7 +105,7 @@ export class TicketTurn {
   ): Promise<void> {
     const { forge } = this.#service;
     this.#change({ task: task ?? this.#state.task, isRetried: false });
-    // The task is stored with these, however the round ends.
+    // The first round's inputs are part of the stored task, so they count as handled however the round ends.
     if (task !== undefined) this.#state = withHandled(this.#state, handles);
     const logs: (string | null)[] = [];
     for (const { name } of failed?.slice(0, text.CHECKS_REPORTED_MAX) ?? []) {
@@ -126,7 +129,7 @@ export class TicketTurn {
   async #merge(head: string): Promise<void> {
     const { pull, mergeRefusals } = this.#state;
     const outcome = await this.#write('merge', async () => {
-      // This step may start long after the decision, because of a halt or an outage.
+      // Decide again, because a halt or an outage may have delayed this step for a long time.
       const now = await observe(this.#service, this.#id, pull!.number);
       if (now.pull!.state === 'merged') return null;
       const action = now.isActive ? nextAction(this.#state, now, this.#service) : null;
@@ -144,7 +147,7 @@ export class TicketTurn {
     await this.#show({ state: 'merged' });
     const closed = await this.#write('close ticket', () => this.#service.tracker.complete(this.#id));
     await this.#send({ forget: true, deleteBranch: true });
-    // The ticket stays open then, and must not look like a new one.
+    // If closing failed, the ticket stays open. Record that, so that it is not taken for a new ticket.
     const failure = closed instanceof Error ? `it is merged, but the ticket could not be closed: ${closed.message}` : null;
     if (failure !== null) await this.#show({ state: 'failed', error: failure });
     this.#state = { ...NEW_TICKET, handled: { remarks: this.#state.handled.remarks ?? [] }, mergedAt: this.#ctx.now, failure };
@@ -189,7 +192,7 @@ export class TicketTurn {
     const [id, state, { tracker }] = [this.#id, this.#state, this.#service];
     const words = text.statusText(status, state, branchOf(id));
     const comment = text.statusComment(words, state);
-    // A question that is asked again after a reply is a new one.
+    // The key includes the number of handled comments, so that a question that is repeated after a reply is posted again.
     const key = `${status.state}-${shortHash([comment, words.detail, words.next === '' ? 0 : state.handled.remarks?.length])}`;
     if (key === state.shown) return;
     this.#change({ shown: key, card: { ...this.#about, state: status.state, summary: words.summary, at: this.#ctx.now } });
@@ -220,7 +223,7 @@ export class TicketTurn {
     return this.#ctx.step('read', read, PATIENT);
   }
 
-  /** A refusal is a result, because it must not undo the rest of the turn. */
+  /** Runs a forge call as a step. A refusal is returned instead of thrown, so that it does not undo the rest of the turn. */
   #write<T>(name: string, write: () => Promise<T>): Promise<T | Error> {
     const refusal = (error: unknown): Error => {
       if (isRefusal(error)) return new Error(error.message);

@@ -1,4 +1,7 @@
-/** The agents of the watch service, beside its coding agent. */
+/**
+ * The agents of `skein watch` besides its coding agent. `poll` detects changed tickets, `ticket` decides what to do for each,
+ * `round` makes one call of the coding agent, and `reminder` wakes a ticket after a delay.
+ */
 import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
@@ -9,10 +12,10 @@ import { branchOf, taskKey } from './observation.ts';
 import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
 import type { Service } from './ticket-turn.ts';
 
-/** By ticket: a hash of what the tracker and the forge say, and the version of its run. */
+/** For each ticket: a hash of its state in the tracker and the forge, and the version of its run. */
 type Versions = readonly (readonly [ticket: string, remote: string, local: string])[];
 
-/** A full queue would hold up the polls, and with them the news that a ticket was closed. */
+/** Queues are unbounded: a full one would block the polls, and a closed ticket would go unnoticed. */
 const UNBOUNDED = { waitingMax: Infinity } as const;
 const TICKETS_AT_ONCE = 4; // GitHub asks for few concurrent requests
 
@@ -39,7 +42,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
       const { TicketTurn } = await import('./ticket-turn.ts');
       ctx.setState(await new TicketTurn(service, ctx, message.ticket).run());
     } else if (round?.key === message.key) {
-      // A turn of its own follows, so that the verdict is stored whatever the forge does.
+      // Store the verdict now and act on it in a separate turn, so that a forge failure cannot lose it.
       const { verdict, error = '' } = message;
       ctx.setState(
         verdict === undefined
@@ -48,7 +51,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
       );
       ctx.emit(Changed, { ticket: message.ticket });
     } else if (message.key === FROM_PERSON && round === null && ctx.state.task !== null) {
-      // The next round fetches the new verdict. One that is already queued does so too.
+      // A person continued the task from the console. The next round fetches the new verdict, as an already queued one would.
       ctx.setState({ ...ctx.state, isInterrupted: true, failure: message.error ?? null });
       ctx.emit(Changed, { ticket: message.ticket });
     }
@@ -75,7 +78,10 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
   return [poll, tickets, rounds, reminders];
 }
 
-/** Whole listings are compared, so nothing is missed while the service is down. Only the difference is stored. */
+/**
+ * Lists the tickets that changed or disappeared. Full listings are compared, so nothing is missed after downtime. Only the
+ * difference is stored.
+ */
 async function compare(
   { tracker, forge, runVersions, people, merge, rounds }: Service,
   before: ReadonlyMap<string, Versions[number]>,

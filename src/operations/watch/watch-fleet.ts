@@ -18,7 +18,9 @@ export interface WatchOptions extends Pick<CodingAgentOptions, 'repository' | 'a
   readonly tickets: Tracker;
   /** Where the pull requests go. Without it, a ticket ends as a branch of the remote. */
   readonly forge?: Forge;
-  /** The accounts that may start and steer work, in any case. Everyone else's text is dropped. */
+  /**
+   * The named people: the accounts that may start and steer work, matched case-insensitively. Everyone else's text is dropped.
+   */
   readonly people: readonly string[];
   /** The fleet's name. Default: `watch`. */
   readonly name?: string;
@@ -115,12 +117,15 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
   return Object.freeze({ ...definition, open });
 }
 
-/** Never shorter than the services' rate limits allow. `share`: the number of repositories that use the same tokens. */
+/** A poll interval that respects the services' rate limits. `share` is the number of repositories that use the same tokens. */
 export function withinRateLimits(intervalMs: number, clients: readonly ServiceClient[], share: number): () => number {
   return () => Math.max(intervalMs, ...clients.map((client) => client.minimumIntervalMs() * share));
 }
 
-/** One poll is in flight at a time, so a halt or an outage lets none pile up. The nodes of a cluster send the same keys. */
+/**
+ * Polls until stopped. Only one poll is in flight, so none pile up during a halt or an outage. The nodes of a cluster use the
+ * same idempotency keys, so their polls are deduplicated.
+ */
 async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: number): Promise<void> {
   for (
     let pauseMs = firstMs, key = `start-${Date.now()}`;
@@ -130,7 +135,7 @@ async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: n
     try {
       pauseMs = await running.call(Poll, {}, { key: `poll-${key}`, traceparent: '' });
     } catch {
-      // The fleet has logged why, and the next poll compares everything again.
+      // The fleet has logged the error, and the next poll compares everything again.
     }
     await sleep(pauseMs + 1, undefined, { signal: stopped, ref: false }).catch(() => {});
   }

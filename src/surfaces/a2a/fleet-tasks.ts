@@ -1,4 +1,7 @@
-/** A2A tasks that are the messages of a fleet. The fleet stores them, so any server for that fleet knows every task. */
+/**
+ * Serves a fleet over the Agent2Agent (A2A) protocol: each A2A task is one message of the fleet. The fleet stores the messages,
+ * so any server for that fleet knows every task.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { AgentCard, AgentSkill, Message, SendMessageRequest, StreamResponse, Task } from '@a2a-js/sdk';
 import type { A2ARequestHandler, ServerCallContext, User } from '@a2a-js/sdk/server';
@@ -7,10 +10,13 @@ import { sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors');
 
-/** The SDK passes nothing else of a request on to its handler. */
+/**
+ * The request's headers and abort signal. They travel in the user object, the only part of a request that the SDK passes to its
+ * handler.
+ */
 export interface Caller extends User {
   readonly headers: IncomingHttpHeaders;
-  /** Aborted when the client leaves. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
 
@@ -52,7 +58,9 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     throw new sdk.TaskNotFoundError('the fleet has no task with this id');
   };
 
-  /** Returns the id of the task: that of the message, and the client's context id if it has one. */
+  /**
+   * Sends the message to the fleet. Returns the task id: the message's id, followed by the client's context id if there is one.
+   */
   async function send({ message, metadata }: SendMessageRequest, { user }: ServerCallContext): Promise<string> {
     if (!message?.messageId) throw new sdk.RequestMalformedError('message.messageId is required');
     if (message.taskId)
@@ -97,7 +105,7 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     });
   }
 
-  /** `shown` is the state that the client has already. */
+  /** Streams the task and then its changes. `shown` is the state that is sent first. */
   async function* stream(id: string, shown: MessageState, signal: AbortSignal): AsyncGenerator<StreamResponse, void> {
     yield { payload: { $case: 'task', value: taskOf(id, shown) } };
     let last = JSON.stringify(shown);
@@ -126,7 +134,7 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       try {
         for await (last of client.watch(last.id, signalOf(context), waitMs)) if (last.state === 'held') break;
       } catch (error) {
-        // Otherwise the message is stored, and the client needs its id.
+        // After any other error the message is still stored, so return the task: the client needs its id.
         if (error instanceof SkeinError && error.code === 'not-found') translate(error);
       }
       return taskOf(id, last);

@@ -15,7 +15,7 @@ const PARSE_ERROR = -32_700;
 const INVALID_REQUEST = -32_600;
 const INTERNAL_ERROR = -32_603;
 
-/** The body of an HTTP error that comes before the call is read. */
+/** The JSON-RPC body for an HTTP error that occurs before the call is parsed. */
 export function refusal(status: number, message: string): object {
   return errorResponse(null, { code: status < 500 ? INVALID_REQUEST : INTERNAL_ERROR, message });
 }
@@ -25,7 +25,10 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
   const failed = (id: unknown, error: unknown): ReturnType<typeof errorResponse> =>
     errorResponse(id, sdk.JsonRpcTransportHandler.mapToJSONRPCError(error));
 
-  /** Reads to the end even if the client leaves or stalls, because the SDK stores a task's progress as its events are read. */
+  /**
+   * Converts events to a server-sent event stream. It reads to the end even if the client disconnects or stalls, because the SDK
+   * stores a task's progress as its events are read.
+   */
   function eventStream(id: unknown, first: IteratorResult<unknown>, rest: AsyncIterator<unknown>): ReadableStream<Uint8Array> {
     let isOpen = true;
     return new ReadableStream({
@@ -69,7 +72,7 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
   };
 }
 
-/** Null if it is too large. */
+/** Reads the request body, or returns null if it is too large. */
 async function readBody(request: IncomingMessage): Promise<string | null> {
   const parts: Buffer[] = [];
   let bytes = 0;
@@ -87,7 +90,7 @@ function errorResponse(
   return { jsonrpc: '2.0', id: id ?? null, error };
 }
 
-/** All clients share one token, so none has a name. */
+/** Builds the caller for the SDK. All clients share one token, so none has a name. */
 function callerOf({ incoming, outgoing }: HttpBindings): Caller {
   const left = new AbortController();
   if (outgoing.destroyed) left.abort();

@@ -1,4 +1,7 @@
-/** The A2A server: the agent card, bearer authentication and the JSON-RPC endpoint. Its tasks become runs, or messages of a fleet. */
+/**
+ * The Agent2Agent (A2A) server: the agent card, bearer authentication and the JSON-RPC endpoint. Its tasks become runs, or
+ * messages of a fleet.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { AgentCard } from '@a2a-js/sdk';
@@ -31,7 +34,7 @@ export type A2aOptions = (RunOptions | { readonly fleet: MessageClient }) & {
 
 type Sdk = NonNullable<Awaited<ReturnType<typeof load>>>;
 
-/** What does the tasks. `start` returns the number of those that it resumes. */
+/** Executes the tasks. `start` returns the number of unfinished tasks that it resumes. */
 interface Backend {
   readonly handler: A2ARequestHandler;
   start(): Promise<number>;
@@ -152,7 +155,7 @@ function fleetCard(fleet: MessageClient): Partial<AgentCard> {
   };
 }
 
-/** Its URL is set for each request. */
+/** The agent card for runs. Its URL is filled in for each request. */
 function agentCard(version: string): AgentCard {
   const modes = { inputModes: ['text/plain'], outputModes: ['text/x-patch', 'application/json'] };
   return {

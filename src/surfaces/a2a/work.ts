@@ -1,10 +1,11 @@
 /**
- * Tasks of other agents, done one after the other as runs. What somebody was told is kept first: when this process ends in whatever
- * way, those that waited keep their place, and the one at work goes on with the run that it had.
+ * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. Every status is stored before it is
+ * sent to the client. After a restart or a crash, queued tasks keep their order, and the active one continues with its run.
  *
  *   submitted ──▶ working (began) ──▶ working (run 12) ──▶ completed | failed | canceled
- *       killed: waits again      └─ its run is looked for,     └─ it is waited for, or resumed
- *                                  while its process lives
+ *
+ * Recovery depends on the stored status. A submitted task is queued again. With `began`, the server looks for the run for as long
+ * as the child process is alive. With a run number, it waits for that run or resumes it.
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -26,12 +27,12 @@ import type { RunSummary } from '../shared/schema.ts';
 
 const WAITING_MAX = 100;
 const PATCH_BYTES_MAX = 8 * 1024 * 1024;
-const KEPT_MS = 7 * 24 * 60 * 60 * 1000; // a task that ended can be asked for so long
+const KEPT_MS = 7 * 24 * 60 * 60 * 1000; // how long a finished task can still be queried
 const LOOK_MS = 1000;
 
 export type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/server');
 
-/** The tasks as the protocol's own handler reads and writes them. */
+/** A durable task store for the SDK's request handler. */
 export class KeptTasks implements TaskStore {
   readonly #records: KeptRecords;
   readonly #sdk: Sdk;
@@ -41,10 +42,10 @@ export class KeptTasks implements TaskStore {
   constructor(records: KeptRecords, sdk: Sdk) {
     this.#records = records;
     this.#sdk = sdk;
-    this.#memory = new sdk.InMemoryTaskStore(() => ''); // whoever has the token sees all
+    this.#memory = new sdk.InMemoryTaskStore(() => ''); // one shared scope: any client with the token sees all tasks
   }
 
-  /** Those that had not ended, the first first. */
+  /** Loads the stored tasks, deletes the expired ones, and returns the unfinished ones in order of arrival (`metadata.came`). */
   async unfinished(): Promise<readonly Task[]> {
     const left: Task[] = [];
     for (const [key, value] of this.#records.before) {
@@ -66,7 +67,8 @@ export class KeptTasks implements TaskStore {
   readonly save: TaskStore['save'] = async (task, context) => {
     const value = this.#sdk.Task.toJSON(task) as Parameters<KeptRecords['put']>[1];
     const written = JSON.stringify(value);
-    if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value); // each listener saves what it heard
+    // Skips repeats, because every listener saves each event.
+    if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value);
     this.#written.set(task.id, written);
     await this.#memory.save(task, context);
   };
@@ -78,15 +80,16 @@ export class KeptTasks implements TaskStore {
 export interface WorkOptions {
   readonly sdk: Sdk;
   readonly calls: Calls;
-  /** Agents and limits of every run. */
+  /** The command-line flags of every run, which set its agents and limits. */
   readonly flags: readonly string[];
   readonly tasks: KeptTasks;
   readonly buses: DefaultExecutionEventBusManager;
 }
 
+/** The SDK's executor, which queues tasks and runs them. */
 export class Work implements AgentExecutor {
   readonly #options: WorkOptions;
-  /** By id: the one that runs, and those that wait for their turn. */
+  /** The running task and the queued ones, by id. */
   readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
   #last: Promise<unknown> = Promise.resolve();
   #isEnding = false;
@@ -101,7 +104,8 @@ export class Work implements AgentExecutor {
     if (known?.status !== undefined) {
       const words = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
       await voice.status(known.status.state, words);
-      // When this returns the handler takes the task for over: it hangs up on who listens, and cancels without telling us.
+      // Wait for the task to end. When this returns, the SDK considers it finished, disconnects its listeners, and would cancel
+      // it without calling `cancelTask`.
       return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
@@ -116,7 +120,7 @@ export class Work implements AgentExecutor {
     await this.#inTurn(taskId, voice, () => this.#start(taskId, asked, voice));
   }
 
-  /** Goes on with what an earlier process had taken. */
+  /** Continues the tasks that an earlier process accepted, and returns their number. */
   async restore(): Promise<number> {
     const { tasks, buses, sdk } = this.#options;
     const left = await tasks.unfinished();
@@ -131,7 +135,7 @@ export class Work implements AgentExecutor {
         const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
         return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
       };
-      // As the handler does for a task that came by it.
+      // Report errors as the SDK's handler does for a task that it started.
       const failed = (error: Error): Promise<void> => voice.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
       void this.#inTurn(id, voice, begin)
         .catch(failed)
@@ -143,7 +147,7 @@ export class Work implements AgentExecutor {
     return left.length;
   }
 
-  /** What is not done stays as it is for the next process. */
+  /** Stops starting tasks. Unfinished ones stay stored for the next process. */
   end(): void {
     this.#isEnding = true;
   }
@@ -192,7 +196,8 @@ export class Work implements AgentExecutor {
   async #start(id: string, asked: string, voice: Voice): Promise<Call> {
     const { calls, flags } = this.#options;
     const at = new Date().toISOString();
-    // It is told its task once it is known: who is killed before leaves no run, and who is killed later one that is looked for.
+    // The child gets its task only after its identity is stored. A crash before that leaves no run, and after it `#runOf` can
+    // find the run.
     const piped = async (by: ProcessIdentity | null): Promise<string> => {
       await voice.working('', { began: { at, by } });
       return tasksOf([asked], [taskOf(id)]);
@@ -200,10 +205,13 @@ export class Work implements AgentExecutor {
     return voice.follow(calls.start(['run', '-', ...flags], voice.heard, piped));
   }
 
-  /** The run that was begun for it and had no number yet when this ended. */
+  /**
+   * Finds the run that was started for a task, if the server stopped before learning its number. Returns null if none was
+   * started.
+   */
   async #runOf(id: string, { at, by }: Began, voice: Voice): Promise<string | null> {
     for (let looks = 0; ; looks++) {
-      const mayBegin = by !== null && isAlive(by); // asked first: it may begin its run and end while the runs are read
+      const mayBegin = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
       const { runs = [] } = (await this.#ask(['runs'])) as { readonly runs?: readonly { run: string; startedAt: string }[] };
       for (const { run, startedAt } of runs) {
         if (startedAt < at) continue;
@@ -216,10 +224,10 @@ export class Work implements AgentExecutor {
     }
   }
 
-  /** Waits while its own process still works on it, and resumes it where nobody does. */
+  /** Continues an existing run: waits while it is live, then reads its result or resumes it. */
   async #goOn(run: string, voice: Voice): Promise<Call> {
     const { calls, flags } = this.#options;
-    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // its other limits a run remembers
+    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // a run stores its other limits itself
     await voice.working(`resuming run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
@@ -240,29 +248,29 @@ export class Work implements AgentExecutor {
   };
 }
 
-/** When a run was begun for a task, and by which process. */
+/** When a run was started for a task, and by which process. */
 interface Began {
   readonly at: string;
   readonly by: ProcessIdentity | null;
 }
 
-/** Of a run that outlived the process that began it. */
+/** Stops the process of a run that an earlier server started. */
 function stop(by: ProcessIdentity | null): void {
   try {
     if (by !== null && isAlive(by)) process.kill(by.pid, 'SIGTERM');
   } catch {
-    // it ended this moment
+    // The process has just exited.
   }
 }
 
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
 
-/** The id of the one task of its run. */
+/** The id of the single task in the run for this A2A task. */
 function taskOf(id: string): string {
   return `a2a-${id.replace(/[^0-9A-Za-z]/g, '').slice(0, 12)}`;
 }
 
-/** What is said about one task: kept, then told to whoever listens, in order. */
+/** Publishes the events of one task in order. Each is stored before it is sent to the listeners. */
 class Voice {
   readonly of: { readonly taskId: string; readonly contextId: string };
   readonly #sdk: Sdk;
@@ -297,13 +305,13 @@ class Voice {
     return this.status(this.#sdk.TaskState.TASK_STATE_WORKING, words, metadata);
   }
 
-  /** What its run says on the way. */
+  /** Turns the progress events of the run into status updates. */
   readonly heard = (_line: string, event: object | null): void => {
     const words = event === null ? '' : wordsOf(event as Heard);
     if (words !== '') void this.working(words);
   };
 
-  /** Notes the number of the run as soon as there is one. */
+  /** Stores the run's number as soon as it is known. */
   follow(call: Call): Call {
     void call.run.then((run) => this.working('', { run }));
     return call;
@@ -312,14 +320,14 @@ class Voice {
 
 type Heard = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'outcome' | 'commit', string>>;
 
-/** What somebody who waits wants to hear of a run; nothing of the rest. */
+/** The status text for a run event that matters to a waiting client, or '' for any other. */
 function wordsOf({ type, agent, outcome, commit }: Heard): string {
   if (type === 'attempt-started') return `${agent} started an attempt`;
   if (type === 'attempt-ended') return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
   return type === 'landed' ? `landed as ${commit}` : '';
 }
 
-/** The caller cannot run Skein's commands, so a held change is explained and not only named. */
+/** The final status text. The client cannot run Skein's commands, so a question or a held change is explained in full. */
 function outcomeText({ run, tasks, exit }: RunSummary): string {
   const asking = tasks.find(({ state }) => state === 'needs-input');
   if (asking !== undefined)

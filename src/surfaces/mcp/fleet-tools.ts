@@ -1,4 +1,4 @@
-/** The tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
+/** The MCP tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
 import type { CallToolResult, McpServer, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
 import { messageOf, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
@@ -27,7 +27,10 @@ interface Input {
 }
 
 export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClient): void {
-  /** Clients see the contract's schema, but only the fleet validates against it, so that both agree with every other sender. */
+  /**
+   * Builds a tool schema that shows clients the contract's schema but does not enforce it. The fleet validates the data, as it
+   * does for every other sender.
+   */
   const schemaOf = (make: (inner: unknown) => object, contract: unknown = {}) => {
     const shown = (): Record<string, unknown> => ({ ...make(contract) });
     return {
@@ -44,10 +47,10 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     const id = await client.send(type, data, { key, trace });
     return follow(id, seconds, signal, true).catch(async (error: unknown) => {
       if (error instanceof SkeinError && error.code === 'not-found') throw error;
-      // Without a key, a client that gives up could never find the message again.
+      // Cancel a message without a key when the client cancels its call, because the client could never find it again.
       const isCancelled = signal.aborted && !(signal.reason instanceof sdk.SdkError);
       if (isCancelled && key === undefined) return client.cancel(id, AbortSignal.timeout(WAIT_S * 1000));
-      return { id, state: 'pending' }; // it is stored, so an error must not make the client send it again
+      return { id, state: 'pending' }; // the message is stored, so an error must not make the client send it again
     });
   };
   for (const [name, { type, schema, resultSchema, roles }] of client.contracts) {
@@ -114,7 +117,7 @@ function stateSchema(result: unknown): object {
   return { type: 'object', properties, required: ['id', 'state'] };
 }
 
-/** A schema that is placed at `pointer` inside another: its references must start from there. */
+/** Rewrites the `$ref`s of a schema for embedding at `pointer` inside another schema. */
 function nested(schema: unknown, pointer: string): unknown {
   return JSON.parse(JSON.stringify(schema), (key, value: unknown) => {
     if (typeof value !== 'string') return value;
@@ -123,7 +126,7 @@ function nested(schema: unknown, pointer: string): unknown {
   });
 }
 
-/** Model APIs reject longer names. */
+/** Shortens a long name with a hash, because model APIs reject tool names of over 64 characters. */
 function toolName(name: string): string {
   return name.length <= NAME_CHARS_MAX ? name : `${name.slice(0, NAME_CHARS_MAX - 9)}_${sha256Hex(name).slice(0, 8)}`;
 }

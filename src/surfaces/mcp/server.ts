@@ -1,4 +1,7 @@
-/** The MCP server, on standard input and output. A call is an operation, goes to a fleet, or starts a run in a process of its own. */
+/**
+ * The MCP server behind `skein mcp`, on standard input and output. A tool call runs an operation, sends a message to a fleet, or
+ * starts a run in a child process.
+ */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient } from '../../features/fleet/index.ts';
 import { serveMemoryTools } from '../../features/run/context/attempt-memory.ts';
@@ -20,9 +23,9 @@ export interface McpOptions extends ToolContext {
   readonly runFlags: readonly string[] | null;
   /** The fleet whose contracts become tools. */
   readonly fleet?: MessageClient | undefined;
-  /** The memory socket of the attempt that it runs in. The client then gets only the memory tools of a coding agent. */
+  /** The memory socket of the coding attempt that this server runs in. If set, the client gets only the memory tools. */
   readonly attempt?: string | null;
-  /** The environment of the commands. */
+  /** The environment of the child processes. */
   readonly env?: NodeJS.ProcessEnv;
 }
 
@@ -37,7 +40,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
   if (attempt !== null) return { ok: true, value: await serveMemoryTools(attempt) };
   const { McpServer, fromJsonSchema, serveStdio } = sdk;
   const calls = new Calls(surface.cwd);
-  // One at a time, because both may open the same memory.
+  // `recall` and `learn` run one at a time, because both may open the same memory.
   let last: Promise<unknown> = Promise.resolve();
   const inTurn = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));
   const server = serveStdio(() => {
@@ -90,7 +93,10 @@ async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
   return resultOf(document, '');
 }
 
-/** Resolves when the command exits. A run that outlasts `wait_s` continues in the background. */
+/**
+ * Runs `skein run` or `skein plan` in a child process, and resolves when it exits. A run that outlasts `wait_s` continues in the
+ * background.
+ */
 async function startRun(
   tool: Tool,
   input: unknown,
@@ -124,7 +130,10 @@ function answer(text: string): CallToolResult {
   return resultOf(parsed(text), text);
 }
 
-/** Without indentation, because the client pays for every token. `text` stands in for a document that is null. */
+/**
+ * Formats a document as a tool result, without indentation, because the client pays for every token. `text` is used if the
+ * document is null.
+ */
 function resultOf(found: unknown, text: string): CallToolResult {
   const document = found as { readonly schema?: string } | null;
   const compact = document === null ? text : JSON.stringify(document);

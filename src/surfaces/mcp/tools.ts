@@ -1,4 +1,4 @@
-/** The tools that an agent may call. Each answers with the JSON document of the command of the same name. */
+/** The tools that `skein mcp` offers to an agent. Each returns the JSON document of the CLI command of the same name. */
 import { resolve } from 'node:path';
 import { type Static, type TObject, Type } from 'typebox';
 import type { MemoryTarget } from '../../features/memory/index.ts';
@@ -34,13 +34,16 @@ export interface ToolContext {
   readonly location: Location;
 }
 
+/** One tool. `does` is its description, and `takes` is the schema of its input. */
 export interface Tool {
   readonly name: string;
   readonly does: string;
   readonly takes: TObject;
-  /** It changes nothing. */
+  /** Whether the tool is read-only. */
   readonly reads: boolean;
-  /** Null if it starts a run, or plans to. That is the command of this name in a process of its own, which is piped the `tasks`. */
+  /**
+   * Computes the result. Null for `run` and `plan`, which the server runs as child processes, with the `tasks` on standard input.
+   */
   readonly answer: ((input: unknown, context: ToolContext) => Promise<unknown>) | null;
 }
 
@@ -172,7 +175,7 @@ export const TOOLS: readonly Tool[] = [
   ),
 ];
 
-/** Only where a person said so; agents and limits are that person's, never the caller's. */
+/** The `run` tool, offered only if the user has enabled it. The user chooses its agents and limits, never the client. */
 export const RUN_TOOL: Tool = tool(
   'run',
   false,

@@ -1,7 +1,7 @@
 /**
- * What the page does in a reader's browser: comfort alone, because everything is there without it. The function is put into
- * the page as its own text, so it uses nothing from outside itself; the parts of the browser that it touches are named below.
- * It never makes markup, never stores anything and never uses the network.
+ * The script of the HTML report: keyboard shortcuts, the theme switch and copy buttons. The page is complete without it. The
+ * function's source text is embedded in the page, so it must not use anything from outside itself; the browser APIs that it needs
+ * are declared below. It creates no markup, stores nothing and makes no network requests.
  */
 
 interface Element {
@@ -54,7 +54,7 @@ export function comfort(): void {
     const dark = root.dataset.theme ?? (window.matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
     root.dataset.theme = dark === 'dark' ? 'light' : 'dark';
   };
-  /** To the next or previous article of a kind, seen from the one that has the focus, else from the top of the window. */
+  /** Moves to the next or previous article of a kind, starting from the focused one, or else from the top of the window. */
   const step = (kind: string, forward: boolean): void => {
     const all = [...document.querySelectorAll(`article[data-kind="${kind}"]`)];
     const here = all.indexOf(document.activeElement?.closest('article') ?? root);
@@ -101,7 +101,7 @@ export function comfort(): void {
         () => said('Copy failed'),
       );
   });
-  // A browser that cannot open folded parts on paper by style gets them opened here.
+  // Expands collapsed sections for printing, in browsers that cannot do that with CSS.
   window.addEventListener('beforeprint', () => {
     for (const each of document.querySelectorAll('details')) each.open = true;
   });

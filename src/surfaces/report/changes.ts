@@ -1,4 +1,7 @@
-/** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
+/**
+ * Renders the report's sections on changes: landed and held ones with side-by-side diffs, and rejected attempts with the evidence
+ * for the rejection.
+ */
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../shared/change-notes.ts';
@@ -11,11 +14,11 @@ import { type FileDiff, readDiff, type Row, type Side } from './diff.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { inChange, inOutput, type Excerpt } from './rejection-excerpt.ts';
 
-const CHANGES_MAX = 250; // articles; the table of all tasks has the rest
+const CHANGES_MAX = 250; // changes shown in full; the table of all tasks has the rest
 const REFUSALS_MAX = 150;
-const DIFF_BYTES_MAX = 1_000_000; // of all diffs together, as markup: what keeps the page under 3 MB
-const OPEN_LINES_MAX = 40; // a diff of this length is read at a glance
-const OPEN_MAX = 4; // open ones; the rest is one key away
+const DIFF_BYTES_MAX = 1_000_000; // the markup of all diffs together; keeps the page under 3 MB
+const OPEN_LINES_MAX = 40; // only diffs up to this length start expanded
+const OPEN_MAX = 4; // the most diffs that start expanded
 const LINE_CHARS_MAX = 2000;
 const VIOLATIONS_SHOWN = 4;
 const CLOSED_SHOWN = 12;
@@ -24,11 +27,12 @@ const STEP_TYPES: ReadonlySet<string> = new Set(['tool-call', 'denial', 'retry',
 const EXCERPT_LINES = 8;
 const EXCERPT_CHARS = 1500;
 
+/** What is left of the page's allowance for diffs. Rendering a diff updates it. */
 export interface Room {
-  /** Bytes of diffs that still fit. */
+  /** The bytes of diff markup that still fit. `open` is the number of diffs that may still start expanded. */
   left: number;
   open: number;
-  /** Diffs that were named instead of shown. */
+  /** The number of diffs that were replaced by a `git show` command. */
   named: number;
 }
 
@@ -70,7 +74,7 @@ function change(task: Task, data: ReportData, room: Room): Markup {
   </article>`;
 }
 
-/** Changes that wait for a person, each with its reasons, its diff and the commands that decide it. */
+/** The changes that await review, each with its reasons, its diff and the commands that approve or reject it. */
 export function heldChanges(data: ReportData, room: Room): Markup | null {
   const { run, tasks } = data.summary;
   const held = tasks.filter(({ state }) => state === 'held');
@@ -147,7 +151,7 @@ function fileOf(file: FileDiff): Markup {
   )}${file.status === 'binary' && markup`<div class="gap">binary, not shown</div>`}</div>\n`;
 }
 
-/** Lines keep their blanks, so nothing stands between the tags. */
+/** Renders one diff row. Whitespace is preserved in lines, so the template must have none between its tags. */
 function rowOf({ before, after, same }: Row): Markup {
   if (same && before !== null && after !== null)
     return markup`<div class="r"><span aria-hidden="true" data-n="${before.number}">${textOf(before)}</span><span data-n="${after.number}">${textOf(after)}</span></div>`;
@@ -162,7 +166,7 @@ function textOf(side: Side): Markup {
 
 interface Refusal {
   readonly task: Task;
-  /** Of one task, refused for the same reasons, first to last. */
+  /** The task's attempts that were rejected for the same reasons, oldest first. */
   readonly attempts: readonly Attempt[];
 }
 
@@ -244,7 +248,7 @@ export function command(text: string): Markup {
   </div>`;
 }
 
-/** Ids of tasks are anybody's words; places on the page are numbers. */
+/** The element id for a task. It uses the task's position, because task ids are arbitrary user text. */
 export function anchor(data: ReportData, task: Pick<Task, 'id'>): string {
   return `c${data.summary.tasks.findIndex((each) => each.id === task.id) + 1}`;
 }

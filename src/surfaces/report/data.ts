@@ -1,14 +1,14 @@
-/** What the page is made of, and which commits it would like to show. Data in, data out. */
+/** The input of a run's HTML report, and the choice of the commits whose diffs it shows. */
 import type { RunEvidence, RunView } from '../../features/run/index.ts';
 import type { TranscriptEvent } from '../../features/run/transcripts.ts';
 import type { RunSummary } from '../shared/schema.ts';
 
 export interface ReportData {
   readonly summary: RunSummary;
-  /** The records behind it: probes, what candidates close, why attempts failed. */
+  /** The run's full records: goal probes, the findings that each change fixes, and why attempts failed. */
   readonly view: RunView;
   readonly evidence: RunEvidence;
-  /** The last events of an attempt's transcript. */
+  /** Returns the last events of an attempt's transcript. `fence` is the attempt's number. */
   readonly activity?: (task: string, fence: number) => readonly TranscriptEvent[];
 }
 
@@ -16,9 +16,9 @@ export type Task = RunSummary['tasks'][number];
 export type Attempt = Task['attempts'][number];
 export type Verdict = Task['verdicts'][number];
 
-/** Changed lines above which a diff is named with the command that shows it: nobody reads more than that on a page. */
+/** A change with more lines than this is shown as a `git show` command instead of a diff. */
 export const DIFF_LINES_MAX = 800;
-const COMMITS_MAX = 1500; // landed and refused together; a page of 3 MB holds far fewer
+const COMMITS_MAX = 1500; // landed and rejected together; a page of 3 MB fits far fewer
 
 /** Commits whose diffs the page shows, first those that landed. */
 export function commitsToShow(summary: RunSummary): string[] {

@@ -5,7 +5,10 @@ import { type FileDiff, type Row, rowsOf } from './diff.ts';
 const PAGE_LINES = 500;
 const PAGE_CHARS = 256 * 1024;
 
-/** The lines of each side that earlier pages have. A page can end inside a block of removed and added lines, and still pair them. */
+/**
+ * The number of lines of each side that earlier pages have shown. With two counts, a page can end inside a block of removed and
+ * added lines and still pair them.
+ */
 export interface DiffPosition {
   readonly before: number;
   readonly after: number;
@@ -40,7 +43,10 @@ export function diffPage(
   return { hunks, next: null };
 }
 
-/** Has more lines of each side than a page can take, so the page ends before anything that is left out. */
+/**
+ * The hunks from a position onwards, with more lines of each side than fit on a page, so that the page ends before any omitted
+ * line.
+ */
 function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
   const all = patch.split('\n');
   const hunks: Hunk[] = [];
@@ -56,7 +62,7 @@ function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
     if (mark !== '-' && ++after <= 0) hunk.newStart += 1;
     const place = mark === '+' ? after : before;
     const isBeyond = place > PAGE_LINES + WINDOW_LINES;
-    // The partners of removed lines come after the last of them.
+    // Do not stop inside a block of removed lines: the added lines that pair with them come after it.
     if (isBeyond && (mark !== '-' || all[at - 1]![0] === '+')) break;
     if (place > 0 && !isBeyond) hunk.lines.push(all[at + 1]?.[0] === '\\' ? `${line} [no newline at end of file]` : line);
   }

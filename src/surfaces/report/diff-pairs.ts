@@ -3,7 +3,7 @@ import { diffArrays } from 'diff/lib/diff/array.js';
 
 export interface Side {
   readonly number: number;
-  /** Parts in order; those that the other side does not have are marked. */
+  /** The line's text in parts. `differs` marks those that the other side does not have. */
   readonly parts: readonly { readonly text: string; readonly differs: boolean }[];
 }
 
@@ -18,7 +18,7 @@ export interface Line {
   readonly text: string;
 }
 
-/** The lines of each side that are aligned at once. */
+/** The number of lines of each side that are aligned at once. */
 export const WINDOW_LINES = 50;
 const SIMILARITY_MIN = 0.4;
 /** Longer lines are not paired: the words of minified code tell a reader nothing. */
@@ -27,7 +27,7 @@ const WORD_EDITS_MAX = 60;
 
 type Pair = readonly [removed: number, added: number];
 
-/** Lines without a partner fill the rows between the pairs. */
+/** Builds the rows for a block of removed and added lines. Lines without a partner fill the rows between the pairs. */
 export function pairLines(removed: readonly Line[], added: readonly Line[]): Row[] {
   const rows: Row[] = [];
   let [i, j] = [0, 0];
@@ -43,7 +43,10 @@ export function unmarked({ number, text }: Line): Side {
   return { number, parts: [{ text, differs: false }] };
 }
 
-/** Keeps the first half of each window's pairs, because a later line's true partner may be beyond the window. */
+/**
+ * Finds the pairs in a sliding window. Only the first half of each window's pairs is kept, because a later line's best partner
+ * may lie beyond the window.
+ */
 function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   if (removed.length === 0 || added.length === 0) return [];
   const words = new WordTable();
@@ -81,7 +84,7 @@ function bestPairs(similarity: readonly (readonly number[])[]): Pair[] {
 
 const splitWords = (text: string): string[] => text.match(/[\p{L}\p{N}_$]+|\s+|[=!<>&|+*/%^?~-]+|./gsu) ?? [];
 
-/** Lines as the sorted numbers of their words, which compare in one pass. */
+/** Encodes each line as the sorted ids of its words, so that two lines can be compared in one pass. */
 class WordTable {
   readonly #ids = new Map<string, number>();
 

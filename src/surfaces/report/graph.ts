@@ -1,4 +1,7 @@
-/** The tasks and what each needs, as a picture: columns by the longest chain of needs, the critical path in ink. Pure. */
+/**
+ * Draws the dependency graph of a run's tasks as SVG. A task's column is the length of its longest dependency chain, and the
+ * critical path is highlighted.
+ */
 import { dagOfNeeds, layered } from '../../core/structures/index.ts';
 import { type Markup, markup, short } from './markup.ts';
 
@@ -9,12 +12,13 @@ export interface GraphNode {
   readonly state: 'landed' | 'left' | 'waiting' | 'running';
 }
 
-const NAMED_MAX = 240; // more boxes than this cannot be read: then a task is a cell
-const EDGES_MAX = 4000; // a picture of more is black
+const NAMED_MAX = 240; // with more tasks, labels are unreadable, so each is drawn as a small cell
+const EDGES_MAX = 4000; // more edges would only blacken the picture
+/** Node sizes in pixels. `across` and `down` are the gaps between nodes, and `chars` is the length of the label. */
 const BOX = { width: 96, height: 18, across: 58, down: 8, chars: 15 };
 const CELL = { width: 9, height: 9, across: 26, down: 3, chars: 0 };
 
-/** Null where no task needs another: a picture of that says nothing. */
+/** Returns null if no task depends on another. `critical` has the ids of the tasks on the critical path. */
 export function graph(nodes: readonly GraphNode[], critical: readonly string[]): Markup | null {
   const known = new Set(nodes.map((node) => node.id));
   const built = dagOfNeeds(nodes.map(({ id, needs }) => ({ id, needs: needs.filter((need) => known.has(need)) })));

@@ -1,11 +1,10 @@
 /**
- * Text into HTML. Whatever is put into a template is escaped unless it was made by one, so agents, file names and tests can say
- * what they like: they become text. Controls that would drive a terminal or turn the reading direction are shown by their names.
- * Never takes markup from outside. Pure.
+ * An HTML template tag that escapes every value except markup made by the same tag, so text from agents, file names and tests
+ * cannot inject HTML. Invisible characters, such as terminal escapes and bidirectional controls, are shown by their code points.
  */
 import { INVISIBLE } from '../../core/structures/invisible-text.ts';
 
-/** Markup made by `markup`; nothing else can make one. */
+/** Trusted HTML. Only `markup` creates it. */
 export class Markup {
   readonly #text: string;
 
@@ -26,7 +25,7 @@ export class Markup {
 
 export type Value = string | number | Markup | readonly Value[] | null | false;
 
-/** Values are escaped for text and for attributes in double quotes; null and false say nothing. */
+/** The template tag. Values are escaped for text and for double-quoted attributes; null and false render as nothing. */
 export function markup(strings: TemplateStringsArray, ...values: readonly Value[]): Markup {
   return Markup.of(strings, values);
 }
@@ -39,20 +38,20 @@ function put(value: Value): string {
 }
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
-const HIDDEN_MAX = 400; // names cost eight characters each: a binary file in a diff would grow eightfold
+const HIDDEN_MAX = 400; // each code point takes eight characters, so a binary file in a diff would grow eightfold
 
 function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);
   let named = 0;
   return plain.replaceAll(INVISIBLE, (char) => {
-    if (char === '\u00a0') return char; // the report puts it between a number and its unit
+    if (char === '\u00a0') return char; // the report itself puts a no-break space between a number and its unit
     named += 1;
     if (named > HIDDEN_MAX) return '\u{fffd}';
     return char === '\u001b' ? '\u241b' : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;
   });
 }
 
-/** At most so many characters; what was cut is marked. Never cuts a pair of surrogates apart. */
+/** Truncates text to `max` characters with an ellipsis, without splitting a surrogate pair. */
 export function short(text: string, max: number): string {
   if (text.length <= max) return text;
   const cut = text.slice(0, max - 1);

@@ -1,4 +1,7 @@
-/** The map of a mesh as pictures: drawn once for light and once for dark, because a picture has no tokens. Healthy cells recede. */
+/**
+ * Draws the map of a mesh, one cell per agent, as base64 PNG images. There is one for the light theme and one for the dark,
+ * because an image cannot use CSS variables.
+ */
 import type { Moment } from '../../features/mesh/index.ts';
 import { cellMap, type SectorBox } from '../console/page/cells.ts';
 import { indexedPng } from './png.ts';

@@ -1,7 +1,7 @@
 /**
- * A mesh as one page: what was said to it, who was told when, when they were ready, and how well that was known before. No network, no
- * other file, everything there without JavaScript. Every figure was measured; where a picture needs the load of the machine to be
- * understood, it stands beside it. Pure: the same data give the same bytes.
+ * Renders the HTML report of a mesh: many agents that act at one target time, T. It shows the commands sent, when each agent was
+ * notified and was ready, and how well their latency was predicted. The page is self-contained and works without JavaScript. All
+ * figures are measured, and shown with the machine's load where that matters. The same data gives the same bytes.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -21,7 +21,7 @@ import { STYLE } from './style.ts';
 
 const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
 const CLASS_NAMES = ['edge', 'serverless', 'persistent', 'GPU', 'local', 'human'];
-const LOST = 4; // of the states of an agent
+const LOST = 4; // the index of `lost` in `AGENT_STATES`
 const CLASS_DASHES = ['', '5 3', '2 3', '9 3', '1 3'];
 
 const MESH_STYLE = `
@@ -42,19 +42,19 @@ const hashOf = (text: string): string => `'sha256-${createHash('sha256').update(
 const ALL_STYLE = STYLE + MESH_STYLE;
 
 const count = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
-/** Never 100 while one is missing. */
+/** Formats a percentage, rounded down so that it shows 100 only if nothing is missing. */
 const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((10_000 * part) / of) / 100).toFixed(2);
 const clockOf = (at: number): string => new Date(at).toISOString().slice(11, 19);
 
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
-  // The page is about the largest thing that was said to everybody; measurements are asked and not told.
-  // Its charts show times relative to T, which a call without a target time does not have.
+  // The page features the first `sync` that was sent to most agents, in preference to a measurement. Its charts show times
+  // relative to T, so operations without a target time are left out.
   const timed = operations.filter((operation) => operation.timed !== false);
   const told = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
   const main = told[0] ?? timed[0] ?? null;
-  // The worst moment and the end tell the story; the others are there for whoever asks.
+  // Show the worst snapshot and the last one. The others are collapsed.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
   const folded = moments.filter((moment) => !shown.includes(moment));
@@ -151,7 +151,7 @@ function mapOf(moment: Moment, isNow: boolean): Markup {
     <div class="map">${image('light', light)}${image('dark', dark)}<svg viewBox="0 0 ${width} ${height}" aria-hidden="true">${sectors.map(box)}</svg></div></article>`;
 }
 
-/** One line for each class; to the left is earlier, on a scale that shows milliseconds and seconds alike. */
+/** The dispatch chart: one row per latency class, with the times before T on a logarithmic scale. */
 function formation(main: OperationPicture): Markup {
   const [width, height, right] = [620, 250, 560];
   const classes = main.classes.filter(({ agentClass }) => agentClass < 5);
@@ -180,6 +180,7 @@ function formation(main: OperationPicture): Markup {
   <ul class="legend"><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3" fill="none" stroke="var(--ink3)" /></svg>sent</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--ready-ink)" /></svg>ready, waiting for T</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--transit)" /></svg>ready too late</li></ul>`;
 }
 
+/** A histogram of when the agents committed, relative to T. */
 function arrival(main: OperationPicture, invited: number, load: number): Markup {
   const [width, height, base, left] = [620, 250, 218, 40];
   const { fromMs, toMs, stepMs } = MESH_ARRIVAL;
@@ -206,11 +207,12 @@ function arrival(main: OperationPicture, invited: number, load: number): Markup 
   <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load average: ${load.toFixed(1)}. The vertical axis counts agents on a log scale.</p>`;
 }
 
+/** Plots the observed coverage against each predicted latency quantile (`tau`), by class. */
 function calibration(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);
   if (known.length === 0) return markup`<p class="none">No predictions yet.</p>`;
   const [size, left] = [250, 44];
-  // Where it matters is near 100 %: half of the picture is for the last tenth.
+  // A logarithmic scale, because the values near 100 % matter most.
   const scale = (share: number): number => Math.min(1, Math.max(0, Math.log10(1 - Math.min(share, 0.9995)) / Math.log10(0.0005)));
   const x = (share: number): number => Math.round(10 * (left + scale(share) * 520)) / 10;
   const y = (share: number): number => Math.round(10 * (size - 24 - scale(share) * (size - 44))) / 10;

@@ -7,9 +7,9 @@ import { costAmount, plural } from '../shared/terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';
 
 export interface Overview {
-  /** Everything in one line. */
+  /** The outcome of the run in one line. */
   readonly headline: string;
-  /** Sentences under it. */
+  /** The sentences of the paragraph below the headline. */
   readonly lede: readonly string[];
   readonly state: { readonly text: string; readonly tone: 'ready' | 'transit' | 'open' };
 }
@@ -46,7 +46,7 @@ function headline(summary: RunSummary, view: RunView): string {
   return early === '' ? capital(text) : `${early}${text}`;
 }
 
-/** Nobody gave it a task, and no agent tried what it found by itself. */
+/** Whether the run only reports what it found: the user gave no task, and no agent attempted a task that a goal proposed. */
 export function onlyOffers({ tasks, phase }: RunSummary): boolean {
   return tasks.length === 0 || (phase === 'finished' && tasks.every((task) => !task.given && task.attempts.length === 0));
 }
@@ -121,7 +121,7 @@ function verifiedBy(summary: RunSummary): string {
   return `The final commit passes ${listed(green.map((verdict) => verdict.check))}${counted}.${rest}`;
 }
 
-/** Agents all of whose attempts were refused. */
+/** The agents whose attempts were all rejected. Empty if that is true of every agent. */
 function nothingOf(attempts: readonly Attempt[]): string[] {
   const names = [...new Set(attempts.map((attempt) => attempt.agent))];
   const refused = names.filter((name) => attempts.every((attempt) => attempt.agent !== name || wasRefused(attempt)));
@@ -143,7 +143,7 @@ export function listed(names: readonly string[]): string {
   return shown.length < 2 ? (shown[0] ?? '') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`;
 }
 
-/** A figure and its unit stay on one line. */
+/** Joins a figure and its unit with a no-break space. */
 function unbroken(text: string): string {
   return text.replaceAll(/(\d) (ms|s|min|h|tests?|attempts?|tasks?)\b/g, '$1\u00a0$2');
 }

@@ -1,7 +1,7 @@
 /**
- * The report of a run as one page: no network, no other file, everything there without JavaScript. It is written for the person
- * who has to decide whether to take the work: ten seconds for the first sentence, minutes for the changes, the rest to look up.
- * Its policy allows exactly the style and the script below, by their hashes. Pure: the same data give the same bytes.
+ * Renders a run's report as one self-contained HTML page that works without JavaScript. It is for the person who decides whether
+ * to accept the work: the outcome comes first, then the changes, then reference details. Its Content Security Policy allows only
+ * its own style and script, by hash. The same data gives the same bytes.
  */
 import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
@@ -18,7 +18,7 @@ import { type Timeline, timeline } from './timeline.ts';
 import { overviewOf } from './overview.ts';
 
 const CHIPS_MAX = 300;
-const REFUSED_OPEN = 3; // diffs of refused attempts that are open from the start
+const REFUSED_OPEN = 3; // the most diffs of rejected attempts that start expanded
 
 const SCRIPT = `(${comfort.toString()})();`;
 const hashOf = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;

@@ -5,22 +5,22 @@
 import type { FileDiff } from './diff.ts';
 
 export interface Excerpt {
-  /** `lib/parse.js:12`, or where the line was printed. */
+  /** The source of the excerpt, such as `lib/parse.js:12` or the output of a check. */
   readonly at: string;
-  /** True when it is output, not a part of the change. */
+  /** True if the excerpt is a check's output, false if it is part of the change. */
   readonly printed: boolean;
-  /** The line itself between its neighbours; `hit` marks it. */
+  /** The relevant line, which `hit` marks, and its context. */
   readonly lines: readonly { readonly text: string; readonly hit: boolean; readonly mark: '+' | '-' | ' ' }[];
 }
 
-const AROUND = 2; // lines before and after: enough to see where one is
-const OUTPUT_LINES = 12; // a failed assertion with what was expected
+const AROUND = 2; // lines of context before and after
+const OUTPUT_LINES = 12; // enough for a failed assertion with its expected value
 const LINE_MAX = 300;
-const NAME_MIN = 4; // a shorter name of a test is in every second line
+const NAME_MIN = 4; // a shorter test name would match unrelated lines
 const PASSED = /^\s*(?:#|ok\b|\u2713|\u2714)/u;
 const FAILED = /\b(?:AssertionError|Error:|error TS\d+|not ok|FAIL)|\u2717|\u2716/u;
 
-/** Where the refusal quotes the change itself: the line it means. */
+/** Finds the line of the change that a rejection's `detail` refers to, by its number or its text. */
 export function inChange(detail: string, files: readonly FileDiff[]): Excerpt | null {
   const file = files
     .filter(({ path, from }) => named(detail, path) || (from !== null && named(detail, from)))
@@ -43,7 +43,8 @@ export function inChange(detail: string, files: readonly FileDiff[]): Excerpt | 
       ];
     });
     const said = ({ text, number: here }: Line): boolean => here === number || (wanted.length > 2 && close(text, wanted));
-    const added = lines.findIndex((line) => line.mark === '+' && said(line)); // a number is one of the new file
+    // Added lines first, because line numbers refer to the new file.
+    const added = lines.findIndex((line) => line.mark === '+' && said(line));
     const hit = added >= 0 ? added : lines.findIndex((line) => line.mark === '-' && said(line));
     if (hit < 0) continue;
     const first = Math.max(0, hit - AROUND);
@@ -76,7 +77,7 @@ function close(text: string, wanted: string): boolean {
   return line !== '' && (line.includes(wanted) || (wanted.length > 8 && wanted.includes(line) && line.length > 8));
 }
 
-/** Where checks failed: what one of them printed about the first test that is named, else its first failure. */
+/** Finds a failed check's output about the first test that `details` names, or else its first failure. */
 export function inOutput(details: readonly string[], failure: string): Excerpt | null {
   for (const { check, lines } of outputsOf(failure)) {
     const tests = details.map((detail) =>
@@ -104,7 +105,7 @@ export function inOutput(details: readonly string[], failure: string): Excerpt |
   return null;
 }
 
-/** What checks printed, out of the text that the agent was given. */
+/** Extracts the output of each check from the failure text that the agent was given. */
 function outputsOf(failure: string): { readonly check: string; readonly lines: readonly string[] }[] {
   const outputs = failure.matchAll(/^Output of `(.+)` \([^\n]*\):\n(`{3,})\n([\s\S]*?)\n\2$/gm);
   return [...outputs].map(([, check, , text]) => ({ check: check!, lines: text!.split('\n').map((line) => line.trimEnd()) }));
