@@ -1,4 +1,7 @@
-/** The parts of the page that are lists and tables: findings, what is left, credit, checks, cost, ledger, and what is not shown. Pure. */
+/**
+ * Renders the list and table sections of a run's HTML report: findings, unfinished tasks, agents and their credit, checks, the
+ * ledger, and the report's limitations.
+ */
 import { estimateIn } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
@@ -12,9 +15,9 @@ import { type ReportData, type Task, wasRefused, winnerOf } from './data.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { onlyOffers } from './overview.ts';
 
-const TASKS_MAX = 2000; // rows of the table of all tasks; beyond it the JSON is the better table
+const TASKS_MAX = 2000; // rows in the table of all tasks; the JSON document has the rest
 const LEFT_MAX = 200;
-const FINDINGS_MAX = 40; // of a kind
+const FINDINGS_MAX = 40; // per kind of finding
 const NOTES_MAX = 40;
 const NOTES_OPEN = 3;
 const LEDGER_TEXT = 180;
@@ -59,7 +62,7 @@ export function findings(data: ReportData): Markup | null {
   </section>`;
 }
 
-/** Findings that the same command shows stand together above it. */
+/** Renders the findings of one kind, grouped above the command that reproduces them. */
 function ofKind(kind: string, list: readonly work.Finding[]): Markup {
   const shown = list.slice(0, FINDINGS_MAX);
   const commands = [...new Set(shown.map((finding) => finding.show))];
@@ -88,6 +91,7 @@ function ofKind(kind: string, list: readonly work.Finding[]): Markup {
   </article>`;
 }
 
+/** Lists the probes (the programs that looked for work) with their results. */
 function looked(probes: readonly work.ProbeRecord[]): Markup {
   const outcome = ({ state, detail, result, tasks, startedAt, endedAt }: work.ProbeRecord): string => {
     if (state !== 'done') return detail === '' ? state.replace('-', ' ') : `${state.replace('-', ' ')}: ${detail}`;
@@ -119,7 +123,7 @@ function looked(probes: readonly work.ProbeRecord[]): Markup {
     ${noted(notes)}`;
 }
 
-/** Few notes are read, many are looked up. */
+/** Renders notes as a list, which is collapsed if there are many. */
 function noted(notes: readonly string[]): Markup | null {
   if (notes.length === 0) return null;
   const shown = notes.slice(0, NOTES_MAX);
@@ -128,7 +132,7 @@ function noted(notes: readonly string[]): Markup | null {
   return notes.length <= NOTES_OPEN ? list : markup`<details><summary>${plural(notes.length, 'note')}</summary>${list}</details>`;
 }
 
-/** The share of sampled faults that the checks notice, or null where nobody measured it. */
+/** The mutation score: the share of sampled faults that the checks detect. Null if it was not measured. */
 export function power(data: ReportData): work.Measure | null {
   return (
     data.view.probes.flatMap((probe) => probe.result?.measures ?? []).find((each) => each.name === 'detection-power') ?? null
@@ -179,7 +183,7 @@ export function left(data: ReportData): Markup | null {
   </section>`;
 }
 
-/** What each agent did, cost and is owed. */
+/** The table of each agent's attempts, cost and credit (its share of the fixed findings). */
 export function agents(data: ReportData): Markup | null {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
@@ -405,7 +409,7 @@ export function everyTask(data: ReportData): Markup | null {
   </details>`;
 }
 
-/** What a reader might take this page for and must not. */
+/** The section on what the report does not show. `named` is the number of omitted diffs. */
 export function notShown(data: ReportData, named: number): Markup {
   const { summary } = data;
   const items = [

@@ -1,7 +1,7 @@
 /**
- * How the page looks: a dark cockpit in which healthy recedes and exceptions shine. State colours are used for state only, shape
- * doubles colour, selection and critical path are ink. Light and dark are one list of tokens; every pair is held apart for
- * eyes that see fewer colours by style.test.ts.
+ * The stylesheet of the HTML reports. Healthy states are muted and problems stand out. State colours are used only for state, and
+ * each has a shape as well; the selection and the critical path use the text colour (`--ink`). The light and dark themes come
+ * from one list of tokens, and `style.test.ts` checks that colour-blind readers can tell them apart.
  */
 import { TOKENS } from '../console/theme.ts';
 

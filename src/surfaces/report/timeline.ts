@@ -1,6 +1,7 @@
 /**
- * When who worked on what: a lane for each agent and each of its attempts at once, the landings below, and how many were at work.
- * Times are shares of the width, so the picture follows the window; hours in which nobody worked are folded. Pure.
+ * Draws the Gantt chart of a run's report as SVG: a lane for each concurrent attempt of each agent, then the landings and the
+ * number of running agents. Horizontal positions are percentages, so the chart scales with the window. Long idle periods are
+ * folded.
  */
 import type { RunView } from '../../features/run/index.ts';
 import { clock, plural } from '../shared/terminal.ts';
@@ -15,9 +16,9 @@ interface Bar {
   readonly agent: string;
   readonly outcome: Outcome;
   readonly start: number;
-  /** When its program ended. */
+  /** When the agent's process ended. */
   readonly worked: number;
-  /** When its fate was decided. */
+  /** When the attempt's outcome was decided. */
   readonly end: number;
   lane: number;
 }
@@ -30,22 +31,23 @@ interface Place {
 
 export interface Timeline {
   readonly picture: Markup;
-  /** Task ids, first to last, along the longest chain of needs that ended last. */
+  /** The task ids of the critical path, first to last: the dependency chain that ended last. */
   readonly critical: readonly string[];
   readonly sentence: string;
 }
 
-const LANES_MAX = 40; // taller than this it is no picture; what is left out is counted under it
+const LANES_MAX = 40; // further lanes are only counted, below the chart
 const BARS_MAX = 2500;
-const NAMED_MAX = 400; // bars with their task's name on them; more are too narrow for one
-const NAME_SHARE_MIN = 4; // percent of the width; in less only the beginning of a name would stand
+const NAMED_MAX = 400; // with more bars, they are too narrow for labels
+const NAME_SHARE_MIN = 4; // the narrowest labelled bar, in percent of the width
+/** Heights in pixels: an agent's lane, a thin lane, and the axis at the top. */
 const LANE = 34;
 const THIN = 24;
 const TOP = 24;
 const BUSY_STEPS = 120;
-const FOLD_MS = 120_000; // a pause of this length that is also a fifth of all is somebody's night, not work
-const FOLDED = 0.04; // of the width
-const LAST_TICK = 0.96; // beyond it the figure would be cut off
+const FOLD_MS = 120_000; // an idle period is folded if it exceeds this and a fifth of the run
+const FOLDED = 0.04; // the share of the width that a folded period takes
+const LAST_TICK = 0.96; // the label of a tick beyond this share of the width would be clipped
 
 const WORDS: Record<Outcome, string> = {
   running: 'still running',
@@ -76,7 +78,7 @@ const LOOKS: Record<Outcome, string> = {
   'agent-failed': 'refused',
 };
 
-/** `now`: where what has no end yet is drawn to. Null where nobody worked. */
+/** Returns null if no attempt has started. Unfinished attempts are drawn up to `now`. */
 export function timeline(view: RunView, now: number): Timeline | null {
   const bars = barsOf(view, now);
   if (bars.length === 0) return null;
@@ -174,7 +176,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
 function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const look = LOOKS[bar.outcome];
   const next = all.find((other) => other.lane === bar.lane && other.start > bar.start);
-  // While its change waits for the checks the agent may be at work again: then the rest of the wait is a thin strip.
+  // If the agent starts another attempt while this change waits for the checks, the rest of the wait is drawn as a thin strip.
   const clear = Math.max(bar.worked, Math.min(bar.end, next?.start ?? bar.end));
   const gated = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
   const body = gated ? bar.worked : clear;
@@ -182,7 +184,7 @@ function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const words = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${WORDS[bar.outcome]}, ${formatDuration(bar.end - bar.start)}`;
   const rect = (kind: string, from: number, to: number, top: number, tall: number): Markup =>
     markup`<rect class="bar ${kind}" x="${x(from)}" y="${top}" width="${wide(from, to)}" height="${tall}"/>`;
-  // The name goes where it fits: on the work, else on the wait for the checks.
+  // Put the label on the working part of the bar if it fits, or else on the wait for the checks.
   const fits = (from: number, to: number): boolean =>
     all.length <= NAMED_MAX && Number.parseFloat(wide(from, to)) > NAME_SHARE_MIN;
   const name = (kind: string, from: number, to: number): Markup =>
@@ -223,7 +225,7 @@ function barsOf(view: RunView, now: number): Bar[] {
     .toSorted((a, b) => a.start - b.start || a.end - b.end);
 }
 
-/** The first free lane of its agent; lanes stand in the order in which agents began. */
+/** Assigns each bar the first free lane of its agent, and returns the lane names. Agents are ordered by their first start. */
 function lanesOf(bars: readonly Bar[]): string[] {
   const agents = new Map<string, { free: number; bars: Bar[] }[]>();
   for (const bar of bars) {
@@ -243,7 +245,7 @@ function lanesOf(bars: readonly Bar[]): string[] {
   return names;
 }
 
-/** From the landed task that ended last, back along the need that ended last. */
+/** The critical path: from the task that ended last, back along the dependency that ended last. */
 function criticalOf(view: RunView, bars: readonly Bar[]): string[] {
   const ended = new Map<string, number>();
   for (const bar of bars) ended.set(bar.task, Math.max(ended.get(bar.task) ?? 0, bar.end));
@@ -259,14 +261,14 @@ function criticalOf(view: RunView, bars: readonly Bar[]): string[] {
 }
 
 interface Scale {
-  /** 0 .. 1 across the picture. */
+  /** The position of a time, from 0 to 1. `back` is the inverse. */
   at(time: number): number;
   back(share: number): number;
   ticks(zero: number): { readonly time: number; readonly text: string }[];
   readonly folds: readonly { readonly from: number; readonly to: number }[];
 }
 
-/** `spans`: whatever was going on, by start. */
+/** Builds the time scale, folding long gaps between `spans`, which are sorted by start. */
 function scaleOf(begin: number, end: number, spans: readonly { readonly start: number; readonly end: number }[]): Scale {
   const folds: { from: number; to: number }[] = [];
   let busyUntil = begin;
@@ -276,7 +278,7 @@ function scaleOf(begin: number, end: number, spans: readonly { readonly start: n
     busyUntil = Math.max(busyUntil, span.end);
   }
   const idle = folds.reduce((sum, fold) => sum + fold.to - fold.from, 0);
-  const shareOfWork = 0.985 - folds.length * FOLDED; // the last dot is not cut off
+  const shareOfWork = 0.985 - folds.length * FOLDED; // leaves a margin so that the last dot is not clipped
   const work = end - begin - idle;
   const at = (time: number): number => {
     let share = 0;

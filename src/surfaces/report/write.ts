@@ -1,10 +1,13 @@
-/** Makes the page of a run that ended and keeps it beside its records. Never fails the run: what went wrong is a note. */
+/**
+ * Renders the HTML report of a finished run and saves it beside the run's records. A failure never fails the run; it is returned
+ * as a note.
+ */
 import type { Fleet } from '../../operations/repo/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import { commitsToShow, type ReportData } from './data.ts';
 
-const EVENTS_READ = 40; // of each attempt; skein logs has all
+const EVENTS_READ = 40; // transcript events read per attempt; `skein logs` has all
 
 export type Kept = { readonly path: string; readonly note: null } | { readonly path: null; readonly note: string };
 

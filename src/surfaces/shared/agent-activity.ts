@@ -1,9 +1,10 @@
-/** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
+/** Follows the transcripts of a run to show what each agent is doing now and its last message. */
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../features/run/transcripts.ts';
 import { clean, clip, type Style, symbol } from './terminal.ts';
 
+/** The current activity in one attempt at a task. `fence` is the attempt's number. */
 export interface Activity {
   readonly task: string;
   readonly fence: number;
@@ -33,7 +34,7 @@ export class ActivityWatch {
     this.#transcripts = new RunTranscripts(repository, run);
   }
 
-  /** Reads what is new and returns it as steps. The first call returns none: what happened before it is not news. */
+  /** Returns the steps since the last call. The first call only catches up, and returns none. */
   poll({ run, tasks }: RunView): AgentStep[] {
     const steps: AgentStep[][] = [];
     const roles = run.spec.reviewer === undefined ? (['agent'] as const) : (['agent', 'reviewer'] as const);
@@ -59,7 +60,7 @@ export class ActivityWatch {
     return news;
   }
 
-  /** As of the last `poll`; null when no agent is working on the task or it has printed nothing yet. */
+  /** A task's activity as of the last `poll`. Null if no agent is working on it, or the agent has printed nothing yet. */
   of(task: work.TaskRecord): Activity | null {
     if (!hasProcess(task)) return null;
     const activity = this.#tasks.get(task.spec.id)?.trackers.findLast(({ hasEvents }) => hasEvents)?.activity;
@@ -89,7 +90,10 @@ class Tracker {
     this.activity = { ...key, doing: null, said: null };
   }
 
-  /** Of plain output only the last line becomes a step, so that a script's flood is not repeated. */
+  /**
+   * Reads the new events. Of plain output only the last line becomes a step, so that a noisy script does not flood the event
+   * stream.
+   */
   read(): AgentStep[] {
     const events = this.#read();
     this.hasEvents ||= events.length > 0;

@@ -1,15 +1,18 @@
-/** A verb as a process of its own, for those who speak to Skein by another protocol: one meaning, and nothing left behind. */
+/**
+ * Runs CLI commands as child processes for the MCP and A2A servers. A call then behaves exactly like the command, and `end` stops
+ * the ones that are still running.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { identityOf, type ProcessIdentity } from '../../platform/index.ts';
 import { type Parsed, RUN } from './flags.ts';
 
 export interface Call {
-  /** The document that it wrote, or its last words where it wrote none. */
+  /** Resolves with the command's JSON output, or with its last error output and exit code if it printed none. */
   readonly document: Promise<string>;
-  /** The number of the run, as soon as there is one. */
+  /** Resolves with the run's number as soon as the command reports one. */
   readonly run: Promise<string>;
-  /** Ends it at once; a run can be resumed. */
+  /** Terminates the command. An interrupted run can be resumed. */
   readonly stop: () => void;
 }
 
@@ -29,8 +32,9 @@ export class Calls {
   }
 
   /**
-   * `heard` gets each line that it says on the way; `event` is null where it is none. `piped` is its standard input, or makes it
-   * once it knows the process (null: it is over already); where this one ends before that, the other reads nothing.
+   * Starts a command. `heard` receives each line of its standard error, parsed as `event` if it is JSON. `piped` is its standard
+   * input, or a function that produces it from the child's identity (null if the child has already exited). If this process dies
+   * before that function resolves, the child reads empty input.
    */
   start(
     args: readonly string[],
@@ -39,7 +43,7 @@ export class Calls {
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
     const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], { cwd: this.#cwd, env });
-    child.stdin.on('error', () => {}); // one that ends without reading says why itself
+    child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
     if (typeof piped === 'string') child.stdin.end(piped);
     else
       piped(identityOf(child.pid ?? 0)).then(
@@ -76,8 +80,8 @@ export class Calls {
 }
 
 /**
- * Tasks for the standard input of `run -`, from words that a program was given: whatever stands in them is text. In a message on a
- * command line parentheses can name checks, which are commands.
+ * Encodes task texts from a client as JSON for `skein run -`, where they stay plain text. On a command line, parentheses in a
+ * message could name checks, which are executed as commands.
  */
 export function tasksOf(words: readonly string[], ids: readonly string[] = []): string {
   return JSON.stringify(
@@ -88,7 +92,7 @@ export function tasksOf(words: readonly string[], ids: readonly string[] = []): 
   );
 }
 
-/** The flags of a run as a person gave them. */
+/** Converts the run flags that the user gave back into command-line arguments. */
 export function flagsOfRun(flags: Parsed): readonly string[] {
   return Object.entries(RUN).flatMap(([name, { type, multiple }]) => {
     if (type === 'boolean') return flags.on(name) ? [`--${name}`] : [];
@@ -97,7 +101,7 @@ export function flagsOfRun(flags: Parsed): readonly string[] {
   });
 }
 
-/** null: it is no JSON. */
+/** Parses JSON, or returns null if the text is not JSON. */
 export function parsed(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -1,4 +1,7 @@
-/** What is shown beside a landed or held change: its flags, and the files that were regenerated with it. */
+/**
+ * The notes that are shown beside a landed or held change: what screening flagged in it, and the files that were regenerated with
+ * it.
+ */
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];

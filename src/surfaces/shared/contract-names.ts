@@ -1,4 +1,4 @@
-/** Contracts by their short names. */
+/** Resolves the short names by which users refer to contracts (message types). */
 import type { Outcome } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 

@@ -1,8 +1,8 @@
-/** Parses a user's JSON without changing a number. */
+/** Parses a user's JSON, and rejects numbers that JavaScript cannot represent instead of silently changing them. */
 
 /** Throws for an integer that parsing would round, such as a 64-bit id, and for a number that would become infinite. */
 export function parseExactJson(text: string): unknown {
-  // A reviver makes parsing several times slower.
+  // A reviver makes parsing several times slower, so use it only if the text may contain such a number.
   return /\d{16}|\d[eE]\+?\d{3}/.test(text) ? JSON.parse(text, exactNumber) : JSON.parse(text);
 }
 

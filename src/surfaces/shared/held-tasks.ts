@@ -1,4 +1,4 @@
-/** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
+/** Finds the tasks that await review, from the arguments of `skein review`, `approve` and `reject`. */
 import type { Fleet } from '../../operations/repo/index.ts';
 import { chosenRun, runNumber } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
@@ -17,7 +17,10 @@ export interface HeldTasks {
   readonly named: boolean;
 }
 
-/** `[run] [task...]`. A first word that is a number is the run, unless there is no such run: task ids can be numbers too. */
+/**
+ * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument and no such run exists,
+ * since task ids can be numbers too.
+ */
 export async function heldTasks(fleet: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
   const first = runNumber(words[0] ?? '');
   const isRun = first.ok && (words.length > 1 || (await fleet.list()).some((row) => row.run === first.value));

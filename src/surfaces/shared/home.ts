@@ -16,7 +16,7 @@ export function openState(flags: Parsed, surface: Surface, { create = false, isF
   return openDirectory({ ...locationOf(flags, surface), create }, isForRun || namesRun(flags.text('run') ?? flags.words[0]));
 }
 
-/** Without its cluster. */
+/** The `Location` that the flags and the environment describe, without cluster settings. */
 export function locationOf(flags: Parsed, { cwd, env, openFleet }: Surface): Location {
   return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openFleet };
 }

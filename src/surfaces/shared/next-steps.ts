@@ -2,7 +2,7 @@
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import type { work } from '../../core/contracts/index.ts';
 
-/** A command or an instruction; '' for a task that is done, under way or only waiting for others. */
+/** Returns a command or an instruction, or '' for a task that is done, in progress or only waiting for others. */
 export function nextStep(run: string, { spec, state, attempts, cancelledBy }: work.TaskRecord): string {
   if (cancelledBy !== undefined) return '';
   if (state === 'held') return `skein review ${run} ${shellWord(spec.id)}`;

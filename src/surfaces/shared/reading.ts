@@ -1,4 +1,4 @@
-/** A run read from outside: the same summary, and whether anybody is still working on it. */
+/** Reads a run from another process, and builds the same summary that the run itself prints, together with whether it is live. */
 import type { Fleet } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
 import type { RunReading } from '../../features/run/index.ts';
@@ -9,7 +9,7 @@ import type { Surface } from './surface.ts';
 export interface Read {
   readonly reading: RunReading;
   readonly summary: RunSummary;
-  /** All that are in force here, whatever they hold. */
+  /** All active halts of the state directory, including those that do not cover this run. */
   readonly halts: readonly HaltRow[];
 }
 

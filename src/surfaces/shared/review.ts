@@ -1,4 +1,7 @@
-/** The messages and changes that wait for a person, with the commands that decide them. */
+/**
+ * Reads the messages and changes that await a person's approval, for `skein review`, with the commands that approve or reject
+ * them.
+ */
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { waitingIn } from '../../features/flow/approval-store.ts';
@@ -10,7 +13,7 @@ import { iso, taskOf } from './summary.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
-/** Null if the words name a run or a task, or if a state directory has no flow. */
+/** The messages that await approval. Null if the arguments name a run or a task, or if a state directory has no flow. */
 export async function waitingMessages(
   deployment: Deployment,
   words: readonly string[],

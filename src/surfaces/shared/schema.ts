@@ -1,6 +1,7 @@
 /**
- * The documents that programs read: the source of `schema/*.json`. A version is final once published: a field may be added,
- * never removed or given another meaning; anything else is a new version. Money in micro-units of USD, time in ms or ISO 8601.
+ * The schemas of the JSON documents that Skein prints, from which `schema/*.json` is generated. A published version may gain
+ * fields, but none is removed or changes its meaning; that needs a new version. Money is in millionths of a USD, and times are in
+ * milliseconds or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
 import { described } from '../../core/protocol/described.ts';
@@ -11,8 +12,8 @@ const Text = Type.String();
 const Count = Type.Integer({ minimum: 0 });
 const Time = Type.String({ format: 'date-time' });
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
-/** A figure that nobody reported is the word `unknown`, never 0. */
 const IsEstimate = described('Present when the cost is, or includes, an estimate.', Type.Optional(Type.Literal(true)));
+/** An amount. One that was not reported is the string `unknown`, never 0. */
 const Money = Type.Union([Count, Type.Literal('unknown')]);
 const Exit = Type.Integer({ minimum: 0, maximum: 4 });
 
@@ -193,7 +194,7 @@ const Probe = Type.Object(
   closed,
 );
 
-/** What may be used at most; what is missing has no bound of its own. Memory in bytes. */
+/** Resource limits. An absent field has no limit of its own. Memory is in bytes. */
 const amounts = {
   cost: Type.Optional(Count),
   tokens: Type.Optional(Count),
@@ -388,7 +389,7 @@ export const RunEvent = Type.Union(
 );
 export type RunEvent = Static<typeof RunEvent>;
 
-/** What a run would be expected to take, played in virtual time; nothing of it was done. */
+/** The estimate for a run from a simulation in virtual time. No work was done. */
 const Rehearsal = Type.Object(
   {
     mode: Type.Literal('rehearsal'),
@@ -561,7 +562,7 @@ export const InitDocument = Type.Object(
 );
 export type InitDocument = Static<typeof InitDocument>;
 
-/** `skein doctor`. */
+/** The output of `skein doctor`. */
 export const DoctorDocument = Type.Object(
   {
     schema: Type.Literal('skein.doctor.v1'),
@@ -577,7 +578,7 @@ export const DoctorDocument = Type.Object(
 );
 export type DoctorDocument = Static<typeof DoctorDocument>;
 
-/** File under `schema/` -> its source. */
+/** The schemas by their file name under `schema/`. */
 export const SCHEMAS: Readonly<Record<string, TSchema>> = {
   'run-summary.v1.json': RunSummary,
   'run-event.v1.json': RunEvent,

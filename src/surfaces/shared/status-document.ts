@@ -47,7 +47,7 @@ function withIsoTime(halt: HaltRow): object {
   return { ...halt, at: iso(halt.at) };
 }
 
-/** For each task that has not landed: what its agent is doing now, or else what it said last. */
+/** For each task that has not landed: what its agent is doing now, or else its last message. */
 function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
   const watch = new ActivityWatch(repository, view.run.spec.run);
   watch.poll(view);

@@ -29,12 +29,12 @@ const OUTCOMES: Readonly<Record<string, string>> = {
 };
 const CHECK_STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
 
-/** The `reason` of a run in prose. Like the next two, it returns a value that needs no translation unchanged. */
+/** The `reason` of a run in prose. Like `outcomeText` and `checkStatusText`, it returns an unlisted value unchanged. */
 export function stopReasonText(reason: string): string {
   return STOP_REASONS[reason] ?? reason;
 }
 
-/** Whether a run with this `reason` has stopped because only a person can move it on. */
+/** Whether a run with this `reason` has stopped to wait for a person's review or reply. */
 export function awaitsPerson(reason: string): boolean {
   return reason === 'review' || reason === 'input';
 }
@@ -49,10 +49,10 @@ export function checkStatusText(status: string): string {
   return CHECK_STATUSES[status] ?? status;
 }
 
-/** What to type, in this order, so that a run goes on; what was killed never does. */
+/** The commands that continue a run, in order. Empty after a permanent halt. */
 export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
-  // Who met a limit would meet it again: its words hold the command with a higher one.
+  // After a limit, a plain resume would hit it again, so use the command with a higher limit from the exit explanation.
   const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
@@ -61,19 +61,19 @@ export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[
   return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(onlyReview ? [] : [higher])];
 }
 
-/** Of a task that nobody gave up. */
+/** The status text for a task that was still unfinished when its run stopped. */
 export function whenLeft(summary: RunSummary): string {
   return goesOn(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
 }
 
-/** What is known about a landed task: whether it is verified, and what was accepted to land it. */
+/** Describes a landed task: whether it is verified, and which reasons for review were approved or allowed. */
 export function standingOf({ completion = '', accepted = [], approvedBy }: Task): string {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
   return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
 }
 
-/** What the checks said of exactly the commit that the branch is at, or of the last that is known; null when nothing landed. */
+/** The check results for the branch's tip, or else the latest known ones. Null if nothing landed. */
 export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
   const landed = summary.tasks.filter((task) => task.state === 'landed' && task.verdicts.length > 0);
   return (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null;

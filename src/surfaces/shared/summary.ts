@@ -1,4 +1,7 @@
-/** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
+/**
+ * Builds the JSON summary of a run and its exit code from the run's committed records, and the JSON document of a plan. Unknown
+ * figures are reported as `unknown`, not estimated. In check results, `green` means passed and `red` failed.
+ */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { endOf, haltWords } from '../../operations/halt-text.ts';
 import type { HaltRow } from '../../platform/index.ts';
@@ -13,7 +16,7 @@ import type { PlanDocument, RunSummary } from './schema.ts';
 
 export { endOf, haltWords } from '../../operations/halt-text.ts';
 
-const FAILURE_MAX = 1000; // enough for a last line or two; the whole output is kept with the run
+const FAILURE_MAX = 1000; // characters of an agent's error; the run keeps the full output
 
 export interface Context {
   readonly versions: RunSummary['versions'];
@@ -21,13 +24,13 @@ export interface Context {
   readonly failOnOpen: boolean;
   readonly agentsFound: Prepared['agentsFound'];
   readonly notes: readonly string[];
-  /** Where the page about it is. */
+  /** The path of the run's HTML report. */
   readonly report?: string | null;
-  /** Whether a fleet pays for what the run found. */
+  /** Whether concurrent agents would speed up the tasks that the run found. */
   readonly swarm?: SwarmView | null;
-  /** True when its host is dead and it had not ended. */
+  /** True if the run's process died before the run ended. */
   readonly interrupted: boolean;
-  /** In force, of whatever is in this repository. */
+  /** All active halts of the repository. */
   readonly halts?: readonly HaltRow[];
 }
 
@@ -90,7 +93,10 @@ export function summarise(view: RunView, context: Context): RunSummary {
   };
 }
 
-/** 0 done, 1 a given task is not done, 3 stopped by a limit, 4 the baseline could not be made. */
+/**
+ * The exit code and its explanation. 0: done. 1: a task from the user is not done. 3: stopped by a limit or a halt. 4: the checks
+ * or the agent cannot run.
+ */
 export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
@@ -114,7 +120,7 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (run.phase === 'stopped' && run.reason === 'login')
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
-  // Not by whoever watches it: a halt that is over by now, or a halt record that nobody could read.
+  // Killed, but not by the user: by a halt that has since been lifted, or because the halt record was unreadable.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
     return { code: 3, why: `${because(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
@@ -144,7 +150,7 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (run.phase === 'stopped')
     return { code: 1, why: because(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   if (context.failOnOpen) {
-    // What was found and nobody was there to try is an offer, except a check that is red.
+    // A task that Skein found and no agent attempted is only a suggestion, unless it is for a failing check (the goal `red`).
     const offered = ({ spec, attempts }: work.TaskRecord): boolean =>
       !spec.given && spec.goal !== null && spec.goal !== 'red' && attempts.length === 0;
     const open = tasks.filter((task) => task.state !== 'landed' && !offered(task)).map((task) => task.spec.id);
@@ -242,7 +248,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
   };
 }
 
-/** Agent runs that can be paid for at most, conflicts aside. */
+/** An upper bound on the number of paid attempts, not counting repeats after merge conflicts. */
 export function attemptsMost(prepared: Prepared): number {
   const { tasks, limits, routing } = prepared.spec;
   const escalations = routing?.senior === undefined ? 0 : tasks.filter(({ agent }) => agent === null).length;
@@ -255,12 +261,12 @@ export function commandLine(argv: readonly string[]): string {
 }
 
 function limitsOf(limits: work.Limits): RunSummary['limits'] {
-  // The number is what people said; that runs share it, and where agents are, is the host's business.
+  // Report the limits that the user set, without the host's details on sharing and remote slots.
   const { wallTime, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
   return { ...rest, wallTimeMs: wallTime };
 }
 
-/** What holds all of it, or agents that have something left to do in it. */
+/** The halts that cover the whole run, or its agents while it has unfinished tasks. */
 function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
   const { spec } = run;
   const over = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
@@ -274,7 +280,7 @@ function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary
     });
 }
 
-/** Who used how much. One attempt that nobody knows the cost of makes the sum unknown; so do tokens that nobody reported. */
+/** The usage per agent. The cost is `unknown` if any attempt's is, and so are tokens that were never reported. */
 function usedBy({ run, tasks }: RunView): RunSummary['used'] {
   const attempts = tasks
     .flatMap((task) => task.attempts)
@@ -300,7 +306,7 @@ export function verdictOf(verdict: work.VerdictSummary): RunSummary['tasks'][num
   return { check, status, cause, passed, failed, skipped, findings, durationMs, cached };
 }
 
-/** Asked only of runs that look for work: it loads the planner. */
+/** Estimates whether concurrent agents would help. Only for runs that looked for work, because it loads the planner. */
 export async function swarmIn(view: RunView): Promise<SwarmView | null> {
   return view.probes.length === 0 ? null : (await import('../../features/run/swarm.ts')).swarmOf(view);
 }
@@ -339,7 +345,7 @@ export function findingOf({
   return { kind, title, detail, path, line, show };
 }
 
-/** Before its program begins an attempt costs nothing. */
+/** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts. */
 export function costOf({ state }: work.TaskRecord, { cost, endedAt }: work.AttemptRecord): number | null {
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
@@ -427,7 +433,7 @@ function landingOf({
   };
 }
 
-/** The field, unless its list is empty. */
+/** An object with this one field, or an empty object if the list is empty. */
 function listed<K extends string, T>(key: K, items: readonly T[] = []): Partial<Record<K, T[]>> {
   return items.length === 0 ? {} : ({ [key]: [...items] } as Record<K, T[]>);
 }

@@ -1,6 +1,7 @@
 /**
- * What a verb may touch: two streams, the clock, signals, the environment. And the discipline of output: exactly one JSON
- * document on stdout when it is no terminal or with --json, else text; everything on the way goes to stderr.
+ * `Surface`, the environment that a command may use (output streams, clock, signals and variables), and the rules for its output.
+ * With `--json`, or if stdout is not a terminal, stdout gets exactly one JSON document; otherwise it gets text. Progress goes to
+ * stderr.
  */
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import type { OpenFleet } from '../../operations/repo/index.ts';
@@ -14,7 +15,7 @@ export interface Terminal {
   readonly isTTY: boolean;
   readonly columns: number;
   readonly rows: number;
-  /** Bits of colour: 1, 4, 8 or 24. */
+  /** The colour depth in bits: 1, 4, 8 or 24. */
   readonly colors: number;
 }
 
@@ -26,10 +27,10 @@ export interface Surface {
   readonly platform: string;
   readonly versions: RunSummary['versions'];
   readonly openFleet: OpenFleet;
-  /** What `--goal` may name. */
+  /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
   now(): number;
-  /** One line of whoever sits at the terminal; null = nobody does. */
+  /** Prompts for one line of input. Resolves with null if there is no interactive terminal. */
   ask(question: string): Promise<string | null>;
   every(ms: number, tick: () => void): () => void;
   onSignal(listener: (signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP') => void): () => void;
@@ -47,11 +48,11 @@ export function styleOf(surface: Surface, stream: Terminal): Style {
   return styleFor(stream, surface.env, surface.platform);
 }
 
-/** The result of a verb. With JSON on stdout a person at stderr still gets the text. */
+/** Prints a command's result. If the JSON is redirected and stderr is a terminal, the text is printed there too. */
 export function emit(surface: Surface, json: boolean, document: unknown, lines: (style: Style) => readonly string[]): void {
   if (json) writeDocument(surface, document);
   const stream = json ? surface.stderr : surface.stdout;
-  // Both on one screen would be the same thing twice.
+  // If both streams are terminals, the text would only repeat the JSON.
   if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(styleOf(surface, stream)).join('\n')}\n`);
 }
 
@@ -59,7 +60,7 @@ function writeDocument(surface: Surface, document: unknown): void {
   surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
 }
 
-/** The address of a server may be quoted as a misplaced argument or a missing file. */
+/** Masks the credentials in server URLs, which an error may quote as a misplaced argument or a missing file. */
 export function hideLogins(text: string): string {
   return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
 }
@@ -71,7 +72,10 @@ export interface Reply {
   readonly exit?: ExitCode;
 }
 
-/** Prints the reply or the `ProblemError` that a command ends with. An exit code means that the command has printed for itself. */
+/**
+ * Prints the reply or the `ProblemError` that a command ends with. A plain exit code means that the command has printed its own
+ * output.
+ */
 export async function conclude(surface: Surface, json: boolean, ending: Promise<ExitCode | Reply>): Promise<ExitCode> {
   try {
     const reply = await ending;
@@ -79,7 +83,8 @@ export async function conclude(surface: Surface, json: boolean, ending: Promise<
     emit(surface, json, reply.document, reply.text);
     return reply.exit ?? 0;
   } catch (error) {
-    if ((error as Error | null)?.name !== 'ProblemError') throw error; // by name, to keep its file out of every start
+    // Checked by name, so that start-up need not load the class.
+    if ((error as Error | null)?.name !== 'ProblemError') throw error;
     return fail(surface, json, (error as ProblemError).problem);
   }
 }
@@ -88,7 +93,7 @@ export function problemDocument({ kind, what, details, next }: Problem): Problem
   return { schema: 'skein.problem.v1', exit: EXIT[kind], kind, what: hideLogins(what), details: details.map(hideLogins), next };
 }
 
-/** `more` goes into the document only. */
+/** Prints a problem and returns its exit code. `more` is added to the JSON document only. */
 export function fail(surface: Surface, json: boolean, given: Problem, more: Pick<ProblemDocument, 'rehearsal'> = {}): ExitCode {
   const problem = { ...problemDocument(given), ...more };
   if (json) writeDocument(surface, problem);
@@ -104,7 +109,7 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
   return EXIT[given.kind];
 }
 
-/** Loaded on demand: a halt or `status` does not depend on it. */
+/** Reads `skein.yaml`. The parser is loaded on demand, so that `halt` and `status` do not depend on it. */
 export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
   return (await import('../../features/run/config/read.ts')).skeinFile(repository);
 }

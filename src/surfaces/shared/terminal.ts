@@ -1,6 +1,7 @@
 /**
- * How text looks on this terminal: few colours, symbols whose shape says as much as their colour, columns that fit.
- * Healthy is dim, exceptions shine; violet is a conflict (information), vermilion only refused, open and halt. Pure.
+ * Formats text for a terminal: colours, symbols, tables, wrapping and units. Each state has its own symbol, so colour is never
+ * the only cue. Healthy output is dim and problems stand out: violet marks a conflict, and orange-red is only for rejections,
+ * unfinished tasks and halts.
  */
 import { createRequire } from 'node:module';
 import { stripVTControlCharacters } from 'node:util';
@@ -29,7 +30,7 @@ export function styleFor(terminal: { isTTY: boolean; columns: number; colors: nu
   };
   const locale = env.LC_ALL || env.LC_CTYPE || env.LANG || '';
   return {
-    // Below 40 columns lines wrap rather than say nothing; above 120 they are hard to read.
+    // Below 40 columns, wrapping is better than clipping everything; above 120, lines are hard to read.
     width: Math.max(40, Math.min(120, terminal.columns || 80)),
     unicode: (env.SKEIN_ASCII ?? '') === '' && (/utf-?8/i.test(locale) || (locale === '' && platform === 'darwin')),
     paint: (tone, text) => (plain || tone === 'plain' || text === '' ? text : `\u001b[${codes[tone]}m${text}\u001b[0m`),
@@ -54,12 +55,12 @@ export function symbol(style: Style, name: keyof typeof SYMBOLS): string {
   return SYMBOLS[name][style.unicode ? 0 : 1];
 }
 
-/** Text of agents, tests and files without control characters: nothing they print can drive the terminal. */
+/** Removes control characters, so that text from agents, tests and files cannot control the terminal. */
 export function clean(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]+/gu, ' ');
 }
 
-/** Text in which every UTF-16 unit takes one column: printable ASCII and Skein's own symbols. */
+/** Matches text in which every UTF-16 unit takes one column: printable ASCII and Skein's own symbols. */
 const NARROW = new RegExp(
   `^[ -~→${Object.values(SYMBOLS)
     .map(([unicode]) => unicode)
@@ -76,7 +77,7 @@ export function cells(text: string): number {
   return stringWidth(text);
 }
 
-/** Shortens the text to at most `width` columns, ending in an ellipsis if there is room for one. Never splits a grapheme. */
+/** Shortens the text to at most `width` columns, ending in an ellipsis if one fits. Never splits a grapheme. */
 export function clip(style: Style, text: string, width: number): string {
   if (cells(text) <= width) return text;
   const mark = symbol(style, 'ellipsis');
@@ -104,7 +105,10 @@ export interface Cell {
 
 const FLEX_MIN = 12;
 
-/** Rows of cells as aligned lines. The cells at `flex` give way in this order when a row is too long; the last is not padded. */
+/**
+ * Formats rows as aligned lines. If they are too wide, the columns in `flex` are narrowed in that order. The last cell is not
+ * padded.
+ */
 export function table(style: Style, rows: readonly (readonly Cell[])[], flex: readonly number[], indent = 2): string[] {
   const columns = Math.max(0, ...rows.map((row) => row.length));
   const widths = Array.from({ length: columns }, (_, i) => Math.max(0, ...rows.map((row) => cells(row[i]?.text ?? ''))));
@@ -127,7 +131,7 @@ export function table(style: Style, rows: readonly (readonly Cell[])[], flex: re
   });
 }
 
-/** Words broken into lines of the style's width; long words stay whole, so that commands can be copied. */
+/** Wraps text to the style's width. Long words stay whole, so that commands can be copied. */
 export function wrap(style: Style, text: string, indent: number): string[] {
   const lines: string[] = [];
   let line = '';
@@ -140,7 +144,7 @@ export function wrap(style: Style, text: string, indent: number): string[] {
   return [...lines, ' '.repeat(indent) + line];
 }
 
-/** Text under a label: the first line beside it, the rest below, at most `linesMax`. */
+/** Wraps text beside a label that is `leadCells` wide, with a hanging indent and at most `linesMax` lines. */
 export function beside(style: Style, lead: string, leadCells: number, text: string, linesMax: number): string[] {
   const lines = wrap(style, text, leadCells).map((line) => line.slice(leadCells));
   const kept = lines.slice(0, linesMax);
@@ -153,7 +157,7 @@ export function clock(ms: number): string {
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
 }
 
-/** Micro-units as dollars: cents, or two digits that mean something below a cent. */
+/** Formats millionths of a USD as dollars and cents, or with two significant digits below one cent. */
 export function money(micros: number): string {
   const usd = micros / 1e6;
   return `$${usd === 0 || usd >= 0.01 ? usd.toFixed(2) : usd.toPrecision(2)}`;

@@ -1,4 +1,4 @@
-/** The title beside an id, unless the id was made from it and says the same. Pure. */
+/** The title to show beside a task's id, or '' if the id is only a slug of the title. */
 import { clean } from './terminal.ts';
 
 export function titleBeside(id: string, title: string): string {
@@ -8,6 +8,6 @@ export function titleBeside(id: string, title: string): string {
       .replaceAll(/[^\p{L}\p{N}]+/gu, '-')
       .replaceAll(/^-|-$/g, '');
   const slug = words(title);
-  // A long title makes an id that is its beginning; then the title says more.
+  // An id made from a long title has only its beginning, so that title is still shown.
   return slug === words(id) ? '' : clean(title);
 }

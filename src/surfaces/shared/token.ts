@@ -1,4 +1,4 @@
-/** Where a server of this machine is, and who may speak to it: whoever knows the token that it printed. */
+/** Helpers for Skein's local HTTP servers: checking the bearer token that a server printed, and formatting its address. */
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -7,7 +7,7 @@ export function hasToken({ authorization = '' }: IncomingHttpHeaders, token: str
   return given.length === wanted.length && timingSafeEqual(given, wanted);
 }
 
-/** As it stands in an address and in a `Host` header: IPv6 in brackets. */
+/** Formats `host:port` as in a URL or a `Host` header, with an IPv6 address in brackets. */
 export function authorityOf(host: string, port: number): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
