@@ -3,8 +3,8 @@
  * prefill backlog and the part of the prompt that it has not cached. Routing by longest prefix alone would overload one server,
  * because most prompts begin alike. NVIDIA Dynamo's router uses the same rule; bench/routing.bench.ts compares it with others.
  *
- *   ask ──▶ fair queue ──next──▶ send ──▶ begun ──▶ ended
- *              ▲                   └── failed or busy before the first token: retry on another server
+ *   request ──▶ fair queue ──next──▶ send ──▶ begun ──▶ ended
+ *                  ▲                   └── failed or busy before the first token: retry on another server
  *
  * A server with a KV-cache budget takes a request only if its tokens fit. `KvMarket` then sets the callers' shares of the queue.
  *
