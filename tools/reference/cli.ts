@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 import { COMMANDS, GROUPS } from '../../src/surfaces/cli/commands.ts';
 import type { Command } from '../../src/surfaces/cli/help/command.ts';
-import { flagLabel } from '../../src/surfaces/cli/help/text.ts';
+import { flagLabel, rangeNotes } from '../../src/surfaces/cli/help/text.ts';
 import { COMMON, type Flags, RUN } from '../../src/surfaces/shared/index.ts';
 import { code, fenced, page, table } from './markdown.ts';
 
@@ -57,10 +57,13 @@ function commandSection(name: string, { usage, summary, description, subcommands
 function flagTable(flags: Flags): string {
   return table(
     ['Flag', 'Description', 'Default'],
-    Object.entries(flags).map(([name, flag]) => [
-      code(flagLabel(name, flag)),
-      `${flag.help}${flag.multiple ? ' (repeatable)' : ''}`,
-      flag.default ?? '',
-    ]),
+    Object.entries(flags).map(([name, flag]) => {
+      const notes = [...rangeNotes(flag), ...(flag.multiple ? ['repeatable'] : [])];
+      return [
+        code(flagLabel(name, flag)),
+        notes.length === 0 ? flag.help : `${flag.help} (${notes.join('; ')})`,
+        flag.default ?? '',
+      ];
+    }),
   );
 }

@@ -1,6 +1,6 @@
 /** One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. */
+import { hint } from '../../core/kernel/edit-distance.ts';
 import { parseFlags } from '../shared/flags.ts';
-import { hint } from '../shared/nearest.ts';
 import { conclude, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';

@@ -1,9 +1,10 @@
 /** The flags that several commands share, and the flag parser. Pure. */
 import { parseArgs } from 'node:util';
+import { hint } from '../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { FLAG_KINDS, REVIEW_KINDS } from '../../core/protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
-import { hint } from './nearest.ts';
+import { type FlagType, PORT } from './flag-types.ts';
 
 export interface Flag {
   readonly type: 'boolean' | 'string';
@@ -15,9 +16,27 @@ export interface Flag {
   readonly help: string;
   /** The default, as help shows it. The command itself applies it. */
   readonly default?: string;
-  /** Values that shell completion offers. The command itself validates them. */
+  /** Values that shell completion suggests. Others are valid too; to restrict them, use `accepts` with `oneOf`. */
   readonly choices?: readonly string[];
+  /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
+  readonly accepts?: FlagType;
+  /**
+   * Replaces `accepts` for a subcommand, which is the first argument. Null turns validation off. The key `halt/` stands for
+   * every argument with that prefix, and `NO_SUBCOMMAND` for none.
+   */
+  readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
+  /** Whether help states the range of the type. Limits that only guard against absurd values are not worth stating. */
+  readonly showsRange?: true;
+  /** Makes the flag mandatory. The error says what the value is, and gives a whole command line. */
+  readonly required?: { readonly what: string; readonly example: string };
+  /** Flags that must be given with this one. */
+  readonly needs?: readonly string[];
+  /** Flags that must not be given with this one. */
+  readonly excludes?: { readonly flags: readonly string[]; readonly because?: string };
 }
+
+/** No argument can equal it. */
+export const NO_SUBCOMMAND = '\0';
 
 export type Flags = Readonly<Record<string, Flag>>;
 
@@ -60,7 +79,12 @@ export const REMOTE: Flags = {
 };
 
 export const LISTEN = {
-  listen: { type: 'string', value: 'PORT', help: 'Serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+  listen: {
+    type: 'string',
+    value: 'PORT',
+    accepts: PORT,
+    help: 'Serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port',
+  },
 } as const satisfies Flags;
 
 /** The flags that open the console and the HTTP API to other machines. */
@@ -213,9 +237,15 @@ export interface Parsed {
   text(name: string): string | null;
   all(name: string): readonly string[];
   on(name: string): boolean;
+  /** The value of a flag whose declared type yields a number, or null if the flag is not given. */
+  number(name: string): number | null;
+  /** The value as the flag's declared type converts it, or null if the flag is not given. */
+  value<T>(name: string): T | null;
+  /** The converted values of a repeatable flag. */
+  values<T>(name: string): readonly T[];
 }
 
-/** Every mistake is found here, before anything else happens. */
+/** Checks a command line against everything that its flags declare. With `--help`, only the syntax is checked. */
 export function parseFlags(command: string, args: readonly string[], flags: Flags, wordsMax: number): Outcome<Parsed> {
   const known = { ...flags, ...COMMON };
   const options = Object.fromEntries(
@@ -259,6 +289,21 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     const extra = positionals[wordsMax]!;
     return usage(`unexpected argument "${extra}" for skein ${command}`, `skein help ${command}`);
   }
+  const given = new Map(Object.entries(values).map(([name, value]) => [name, [value].flat().map(String)]));
+  const converted = new Map<string, readonly unknown[]>();
+  for (const [name, flag] of given.has('help') ? [] : Object.entries(flags)) {
+    const related = checkRelations(command, name, flags, given);
+    if (!related.ok) return related;
+    const type = declaredType(flag, positionals[0]);
+    if (type === null) continue;
+    const outcome = convertValues(command, name, type, given.get(name) ?? []);
+    if (!outcome.ok) return outcome;
+    converted.set(name, outcome.value);
+  }
+  const typed = <T>(name: string): readonly T[] => {
+    if (given.has(name) && !converted.has(name)) throw new Error(`skein ${command} declares no type for --${name}`);
+    return (converted.get(name) ?? []) as readonly T[];
+  };
   return {
     ok: true,
     value: {
@@ -270,8 +315,48 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),
       on: (name) => values[name] === true,
+      number: (name) => typed<number>(name)[0] ?? null,
+      value: <T>(name: string) => typed<T>(name)[0] ?? null,
+      values: typed,
     },
   };
+}
+
+function declaredType({ accepts, acceptsIn = {} }: Flag, firstArgument: string | undefined): FlagType | null {
+  const key = firstArgument?.replace(/\/.*/s, '/') ?? NO_SUBCOMMAND;
+  return (Object.hasOwn(acceptsIn, key) ? acceptsIn[key] : accepts) ?? null;
+}
+
+/** Checks `required`, `needs` and `excludes` of one flag. */
+function checkRelations(command: string, name: string, flags: Flags, given: ReadonlyMap<string, unknown>): Outcome<null> {
+  const { required, needs = [], excludes } = flags[name]!;
+  if (!given.has(name))
+    return required === undefined
+      ? { ok: true, value: null }
+      : usage(`skein ${command} requires --${name} with ${required.what}`, required.example);
+  const missing = needs.filter((other) => !given.has(other));
+  if (missing.length > 0) {
+    const additions = missing.map((other) => `--${other} ${flags[other]!.accepts?.example ?? flags[other]!.value ?? ''}`.trim());
+    return usage(`--${name} needs ${needs.map((other) => `--${other}`).join(' and ')}`, `add ${additions.join(' ')}`);
+  }
+  const conflict = excludes?.flags.find((other) => given.has(other));
+  if (conflict === undefined) return { ok: true, value: null };
+  const reason = excludes?.because === undefined ? '' : `: ${excludes.because}`;
+  return usage(`--${name} cannot be combined with --${conflict}${reason}`, `pass either --${name} or --${conflict}`);
+}
+
+function convertValues(command: string, name: string, type: FlagType, texts: readonly string[]): Outcome<readonly unknown[]> {
+  const values = texts.map((text) => type.parse(text));
+  const invalid = texts[values.indexOf(null)];
+  if (invalid !== undefined) {
+    const advice = type.choices === undefined ? `, such as ${type.example}` : hint(invalid, type.choices);
+    return usage(`invalid --${name} "${invalid}": expected ${type.expected}${advice}`, type.next ?? `skein help ${command}`);
+  }
+  const keys = texts.flatMap((text) => type.uniqueKey?.(text) ?? []);
+  const repeated = keys.find((key, index) => keys.indexOf(key) < index);
+  return repeated === undefined
+    ? { ok: true, value: values }
+    : usage(`--${name} ${repeated} is given twice`, 'remove one of them');
 }
 
 /** For printing a command line: the value of `--store` or `--nats` may hold a password. */

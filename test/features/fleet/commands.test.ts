@@ -148,9 +148,9 @@ test('send sets the options of a message, and signal and cancel take its chosen 
   });
 
   for (const [flags, problem] of [
-    ['--delay 5', '--delay needs'],
-    ['--at 2099-02-30T09:00Z', '--at needs'],
-    ['--at 2099-01-31T09:00', '--at needs'],
+    ['--delay 5', 'invalid --delay'],
+    ['--at 2099-02-30T09:00Z', 'invalid --at'],
+    ['--at 2099-01-31T09:00', 'invalid --at'],
     ['--delay 1s --at 2099-01-31T09:00Z', 'either --delay or --at'],
     ['--id a --key b', 'either --id or --key'],
     ['--priority 0x10', 'integer'],

@@ -27,8 +27,8 @@ it('says what is wrong with the addresses of model servers before it listens', a
     '2 serve needs the URLs of 1 to 64 model servers',
     '2 invalid model server URL "gpu1:8000": expected http:// or https://',
     '2 a model server URL must not contain credentials or a query string',
-    '2 --listen here has no port from 0 to 65535',
-    '2 invalid --at-once "0": expected a positive integer',
+    '2 invalid --listen "here": expected PORT or HOST:PORT with a port from 0 to 65535, such as 127.0.0.1:4100',
+    '2 invalid --at-once "0": expected an integer of at least 1, such as 32',
     `4 port ${port} of 127.0.0.1 is in use: choose another port, or 0 for any free port`,
   ]);
   taken.close();

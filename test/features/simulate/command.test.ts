@@ -54,7 +54,7 @@ describe('skein simulate', () => {
 
   it('refuses what it does not know before it runs anything', () => {
     const refused = simulate(['--without', 'weather']);
-    expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('unknown fault class "weather"')]);
+    expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('invalid --without "weather"')]);
     const beyond = simulate(['--seed', '1', '--only', '99']);
     expect([beyond.status, beyond.document.what]).toEqual([
       2,

@@ -85,7 +85,7 @@ test.each(['runs', 'dlq', 'flow', 'memory', 'mesh', 'contracts', 'policy'])(
 );
 
 test.each(['broadcast', 'ask', 'delegate'])('the strategies of skein %s are those of the mesh', (name) => {
-  expect(COMMANDS[name].flags.strategy.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
+  expect(COMMANDS[name].flags.strategy.accepts.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
 });
 
 test('help for an unknown command suggests the nearest one', async () => {

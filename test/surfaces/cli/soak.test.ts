@@ -50,5 +50,5 @@ it('reports a process that ends by itself, and refuses invalid options', { timeo
   const project = projectWith('', '() => process.exit(7)');
   const { findings } = await documentOf(project, 'skein soak --minutes 0.01', 1);
   expect(findings).toEqual([{ kind: 'crash', detail: "the fleet's process exited with code 7" }]);
-  expect((await documentOf(project, 'skein soak --kills 1.5', 2)).what).toContain('--kills must be an integer');
+  expect((await documentOf(project, 'skein soak --kills 1.5', 2)).what).toContain('invalid --kills "1.5": expected an integer');
 });

@@ -68,7 +68,7 @@ test('a file that cannot be run gets an error that names the cause and the remed
     ['other.js', 2, /is an object, not the result of fleet\(\)/],
     ['throws.ts', 2, /must be .*lower-case.*throws.ts:20/],
     ['needs.ts', 2, /npm install no-such-package/],
-    ['--listen http', 2, /--listen takes a port/],
+    ['--listen http', 2, /invalid --listen .*expected PORT or HOST:PORT/],
   ])
     expect(JSON.stringify(await documentOf(project, `skein up ${args}`, exit))).toMatch(expected);
 });

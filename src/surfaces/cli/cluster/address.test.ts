@@ -5,7 +5,7 @@ import { FLEET } from '../help/fleet.ts';
 import { nodeOptions } from './address.ts';
 
 const parse = (line) => parseFlags('up', line.split(' '), FLEET.up.flags, 1);
-const optionsOf = (line, env = {}) => nodeOptions(parse(line).value, { env });
+const optionsOf = (line, env = {}) => (parse(line).ok ? nodeOptions(parse(line).value, { env }) : parse(line));
 
 describe('the cluster flags of skein up', () => {
   it('come before their variables', () => {
@@ -24,7 +24,7 @@ describe('the cluster flags of skein up', () => {
   it.each([
     ['--nats nats://b', '--nats requires --store'],
     ['--label a=b', '--label is for a cluster'],
-    ['--store s --label eu', 'takes NAME=VALUE'],
+    ['--store s --label eu', 'expected NAME=VALUE'],
     ['--store s --label a=b --label a=c', 'given twice'],
     ['--store s --lease-seconds 1.2.3', 'from 0.5 to 600'],
     ['--store s --partitions 0', 'from 1 to 256'],

@@ -1,6 +1,7 @@
 /** Reads the flags and variables that name a cluster. No message quotes a URL, which may hold a password. */
 import type { ClusterOptions } from '../../../features/fleet/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import type { Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { securityOf, securityVariable } from './security-variables.ts';
@@ -54,25 +55,14 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     if (stray === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
     return usage(`${stray} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
   }
-  const labels = new Map<string, string>();
-  for (const label of flags.all('label')) {
-    const [, name, value] = /^([^=]+)=(.+)$/s.exec(label) ?? [];
-    if (name === undefined) return usage(`--label takes NAME=VALUE, not "${label}"`, HELP);
-    if (labels.has(name)) return usage(`--label ${name} is given twice`, HELP);
-    labels.set(name, value!);
-  }
   const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
-  const [seconds, partitions] = [flags.text('lease-seconds'), flags.text('partitions')];
-  if (seconds !== null && !(/^[\d.]+$/.test(seconds) && Number(seconds) >= 0.5 && Number(seconds) <= 600))
-    return usage(`--lease-seconds takes a number from 0.5 to 600, not "${seconds}"`, HELP);
-  if (partitions !== null && !(/^[1-9]\d*$/.test(partitions) && Number(partitions) <= 256))
-    return usage(`--partitions takes a whole number from 1 to 256, not "${partitions}"`, HELP);
+  const [seconds, partitions] = [flags.number('lease-seconds'), flags.number('partitions')];
   const value = {
     ...address.value,
-    labels: Object.fromEntries(labels),
+    labels: Object.fromEntries(flags.values<Pair>('label')),
     ...(node === null ? {} : { node }),
-    ...(seconds === null ? {} : { leaseMs: Math.round(Number(seconds) * 1000) }),
-    ...(partitions === null ? {} : { partitions: Number(partitions) }),
+    ...(seconds === null ? {} : { leaseMs: Math.round(seconds * 1000) }),
+    ...(partitions === null ? {} : { partitions }),
   };
   return { ok: true, value };
 }

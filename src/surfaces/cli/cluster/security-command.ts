@@ -10,25 +10,22 @@ import { clean } from '../../shared/terminal.ts';
 import { operateOnHistory, clusterAddress } from '../deployment.ts';
 
 const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
-const TTL_SECONDS_MAX = 30 * 24 * 3600;
 
 type Report = readonly [document: object, lines: readonly string[]];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const refuse = (what: string, next = 'skein help cluster'): Error => failure('usage', what, next);
   const [action = 'members', node] = flags.words;
-  const [ttl, to] = [flags.text('ttl-seconds'), flags.text('to')];
+  const [ttl, to] = [flags.number('ttl-seconds'), flags.text('to')];
   if (!ACTIONS.includes(action)) throw refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
   if (action === 'revoke' && node === undefined) throw refuse('skein cluster revoke needs a node', 'skein cluster members');
   if (action !== 'revoke' && node !== undefined) throw refuse(`skein cluster ${action} takes no argument`);
   if (ttl !== null && action !== 'token') throw refuse('--ttl-seconds is for skein cluster token');
   if (to !== null && action !== 'rotate-key') throw refuse('--to is for skein cluster rotate-key');
-  if (ttl !== null && !(/^[1-9]\d*$/.test(ttl) && Number(ttl) <= TTL_SECONDS_MAX))
-    throw refuse(`--ttl-seconds takes a whole number from 1 to ${TTL_SECONDS_MAX}, not "${ttl}"`);
   const address = clusterAddress(flags, surface);
   const keySource = address.ok ? address.value?.security?.keySource : undefined;
   const run = (link: ClusterLink): Promise<Report> => {
-    if (action === 'token') return token(link, Number(ttl ?? 3600));
+    if (action === 'token') return token(link, ttl ?? 3600);
     if (action === 'revoke') return revoke(link, node!);
     if (action === 'rotate-key') return rotate(link, keySource, to ?? undefined);
     return action === 'unlock' ? unlock(link) : members(link);

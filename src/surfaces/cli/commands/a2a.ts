@@ -3,18 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { isUnspecified, serveA2a } from '../../a2a/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { flagsOfRun } from '../../shared/calls.ts';
+import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
-import { listenOf } from '../config/config.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const listen = unwrap(listenOf(flags, 0));
+  const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const publicUrl = flags.text('public-url');
-  if (publicUrl !== null && !/^https?:$/.test(URL.parse(publicUrl)?.protocol ?? ''))
-    throw failure('usage', `--public-url takes an http or https URL, not "${publicUrl}"`, 'skein help a2a');
   if (publicUrl !== null && isUnspecified(publicUrl))
     throw failure('usage', `no client can connect to --public-url ${publicUrl}`, "pass this machine's name or address");
   const runFlags = flagsOfRun(flags);

@@ -3,15 +3,15 @@ import { existsSync } from 'node:fs';
 import { isLoopback, makeHome } from '../../../platform/index.ts';
 import { monitoringMount } from '../../http/index.ts';
 import { unwrap } from '../../../platform/problem.ts';
+import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { startApiServer } from '../api-server.ts';
-import { listenOf } from '../config/config.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const listen = unwrap(listenOf(flags, 0));
+  const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const home = unwrap(homeOf(flags, surface, { create: flags.text('home') === null }));
   // The token's file must be ignored by git.
   if (existsSync(home)) makeHome(home);

@@ -36,8 +36,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   if (from !== undefined && (action !== 'retry' || isAll))
     throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
   if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
-  if (flags.text('from') !== null && from === '')
-    throw failure('usage', 'pass either --restart, or --from with the name of a step', 'skein help dlq');
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment) => {
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });
     if (isAll) return settleAll(stores, filter, action === 'retry' ? 'retry' : 'drop', flags, surface);

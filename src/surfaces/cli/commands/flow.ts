@@ -119,9 +119,7 @@ async function chosenAgents(file: string, flags: Parsed, surface: Surface, examp
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
   if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
-  const messages = Number(flags.text('messages') ?? 2000);
-  if (!(Number.isInteger(messages) && messages >= 1 && messages <= 10_000_000))
-    throw failure('usage', '--messages must be a whole number from 1 to 10000000', `${example} --messages 2000`);
+  const messages = flags.number('messages') ?? 2000;
   const chosen = unwrap(await chosenAgents(file, flags, surface, example));
   const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
@@ -157,13 +155,7 @@ async function replay(
   const chosen = unwrap(await chosenAgents(file, flags, surface, example));
   const { replayFlow } = await import('../../../features/flow/replay.ts');
   const next = flags.on('next');
-  const range = { from: 0, to: Number.MAX_SAFE_INTEGER };
-  for (const end of ['from', 'to'] as const) {
-    const text = flags.text(end);
-    if (text !== null) range[end] = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-    if (Number.isNaN(range[end]))
-      throw failure('usage', `--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`);
-  }
+  const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
   if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
   const again = await replayFlow({ home, name, agents: chosen, next, ...range });
   const { messages, missing, first, prunedBefore, failing = [] } = again;

@@ -1,17 +1,14 @@
 /** `skein fork`: a new run from the state of another at one of its ledger entries. The other one is only read. */
 import { chosenRun } from '../../../operations/run-names.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
-  const at = flags.text('at');
-  if (at === null || !/^\d{1,15}$/.test(at))
-    throw failure('usage', 'skein fork requires --at with the number of a ledger entry', 'skein fork 12 --at 40');
   const here = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(here, flags.words[0]));
-  const forked = await here.fork(run, Number(at));
+  const forked = await here.fork(run, flags.number('at')!);
   if (!forked.ok) throw new ProblemError(forked.problem);
   const { value } = forked;
   return {

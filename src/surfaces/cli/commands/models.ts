@@ -1,15 +1,14 @@
 /** `skein models serve`: several model servers of one's own behind one address, until it is stopped. */
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { listenOf } from '../config/config.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
+import { type Address, LOOPBACK, type Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { Painter } from '../run/progress.ts';
 import { type Reply, styleOf, type Surface } from '../../shared/surface.ts';
 import { clip, plural, type Style, symbol } from '../../shared/terminal.ts';
 
 const EXAMPLE = 'skein models serve http://gpu1:8000 http://gpu2:8000';
-const HERE = '127.0.0.1';
 const PORT = 4321;
 const SERVERS_MAX = 64; // each is asked every five seconds how it is
 const LOOK_MS = 1_000;
@@ -33,10 +32,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
       );
     servers.push(url);
   }
-  const { host, port } = unwrap(listenOf(flags, PORT));
-  const atOnce = Number(flags.text('at-once') ?? 32);
-  if (!(Number.isSafeInteger(atOnce) && atOnce >= 1))
-    throw wrong(`invalid --at-once "${flags.text('at-once')}": expected a positive integer`, '--at-once 32');
+  const { host, port } = flags.value<Address>('listen') ?? { host: LOOPBACK, port: PORT };
+  const atOnce = flags.number('at-once') ?? 32;
   const admission = unwrap(admissionOf(flags, servers.length));
 
   const { openModels } = await import('../../../features/models/index.ts');
@@ -51,7 +48,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const url = `${models.address}/v1`;
   const style = styleOf(surface, surface.stderr);
   if (surface.stderr.isTTY) {
-    const open = host === HERE ? [] : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
+    const open = host === LOOPBACK ? [] : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
     const use = `SKEIN_MODEL_BASE_URL=${url} skein run --agent model:openai-compatible/NAME, or OPENAI_BASE_URL`;
     surface.stderr.write(`${[style.paint('strong', url), style.paint('dim', use), ...open].join('\n')}\n`);
   } else surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
@@ -74,28 +71,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
 }
 
 function admissionOf(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
-  const given = flags.all('kv-budget');
-  if (given.length === 0)
-    return flags.all('weight').length === 0
-      ? { ok: true, value: {} }
-      : usage('--weight needs --kv-budget', 'add --kv-budget auto');
-  const wrong = given.find((text) => !/^(?:auto|[1-9]\d{0,11})$/.test(text));
-  if (wrong !== undefined)
-    return usage(`invalid --kv-budget "${wrong}": expected "auto" or a number of tokens, in digits only`, '--kv-budget 131072');
-  if (given.length !== 1 && given.length !== servers)
+  const budgets = flags.values<number | 'auto'>('kv-budget');
+  if (budgets.length === 0) return { ok: true, value: {} };
+  if (budgets.length !== 1 && budgets.length !== servers)
     return usage(
-      `--kv-budget is given ${given.length} times for ${plural(servers, 'server')}`,
+      `--kv-budget is given ${budgets.length} times for ${plural(servers, 'server')}`,
       'give it once for all servers, or once for each',
     );
-  const budgets = given.map((text) => (text === 'auto' ? text : Number(text)));
-  const weights: [string, number][] = [];
-  for (const text of flags.all('weight')) {
-    const [, client, weight] = /^(.+)=([\d.]+)$/.exec(text) ?? [];
-    if (client === undefined || !(Number(weight) >= 0.01 && Number(weight) <= 100))
-      return usage(`invalid --weight "${text}": expected CLIENT=N, with N from 0.01 to 100`, '--weight senior=3');
-    weights.push([client, Number(weight)]);
-  }
-  return { ok: true, value: { kvBudget: budgets.length === 1 ? budgets[0]! : budgets, weights: Object.fromEntries(weights) } };
+  const weights = Object.fromEntries(flags.values<Pair<number>>('weight'));
+  return { ok: true, value: { kvBudget: budgets.length === 1 ? budgets[0]! : budgets, weights } };
 }
 
 function signal(surface: Surface): Promise<void> {

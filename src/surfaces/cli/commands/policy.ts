@@ -77,13 +77,6 @@ function run(here: Here, subverb: string, word: string | undefined): Promise<Exi
 
 const short = (hash: string): string => hash.slice(0, 12);
 
-function whole(flags: Parsed, name: string): Outcome<number | null> {
-  const text = flags.text(name);
-  if (text === null || /^[1-9][0-9]{0,5}$/.test(text)) return { ok: true, value: text === null ? null : Number(text) };
-  const what = `--${name} must be a number from 1 to 999999, not ${text}`;
-  return { ok: false, problem: { kind: 'usage', what, details: [], next: 'skein policy --help' } };
-}
-
 async function check({ folder, json, surface }: Here): Promise<ExitCode> {
   const { loadPolicy } = await platform();
   const { set, cases, notes } = unwrap(await loadPolicy(folder, surface.now()));
@@ -134,9 +127,8 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
 
 async function shadow({ files, folder, json, flags, surface }: Here): Promise<ExitCode> {
   const { loadPolicy, shadowPolicy } = await platform();
-  const last = unwrap(whole(flags, 'last'));
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
-  const report = shadowPolicy(loaded, files, last ?? undefined);
+  const report = shadowPolicy(loaded, files, flags.number('last') ?? undefined);
   emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.set.hash, ...report }, (style) => [
     ...(report.replayed === 0 ? ['there are no recorded decisions to replay yet: start a run first'] : []),
     `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
@@ -216,13 +208,12 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
     ]);
     return 0;
   }
-  const [hours, limits] = [whole(flags, 'hours'), limitsOf(flags.all('limit'))];
-  if (!hours.ok) throw new ProblemError(hours.problem);
+  const limits = limitsOf(flags.all('limit'));
   if (limits === null) throw wrong('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
   const [actions, resources] = [flags.all('action'), flags.all('resource')];
   if (actions.length === 0 || resources.length === 0)
     throw wrong('a capability requires at least one --action and one --resource');
-  const terms = { actions, resources, limits, expires: surface.now() + (hours.value ?? 8) * 3_600_000 };
+  const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: given }));
   surface.stdout.write(`${JSON.stringify(granted, null, 2)}\n`); // a file for its holder, also on a terminal

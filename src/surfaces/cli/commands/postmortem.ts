@@ -1,6 +1,6 @@
 /** `skein postmortem`: the impact and timeline of a run, a fleet or a state directory, from its ledgers. */
 import { ledgerTarget } from '../../../operations/targets.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import { type ExitCode, type Surface, wantsJson, type Reply, conclude } from '../../shared/surface.ts';
@@ -16,7 +16,6 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 }
 
 async function postmortem(flags: Parsed, surface: Surface): Promise<Reply> {
-  if (flags.on('json') && flags.on('markdown')) throw failure('usage', 'pass --json or --markdown, not both', EXAMPLE);
   const [named, period] = [flags.words[0] ?? null, unwrap(periodOf(flags, surface.now(), EXAMPLE))];
   return operateOnHistory(flags, surface, ledgerTarget(named), async (deployment) => {
     const written = await deployment.postmortem(named, period);

@@ -19,12 +19,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   if ((id === undefined) === (file === null))
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
   const sender = flags.text('sender');
-  if (sender !== null && (file === null || flags.text('keys') === null))
-    throw failure('usage', '--sender requires --check and --keys', 'skein help proof');
   const answer = answerIn(flags);
   const period = unwrap(periodOf(flags, surface.now(), 'skein help proof'));
-  if (file !== null && (flags.text('since') ?? flags.text('until')) !== null)
-    throw failure('usage', '--since and --until do not apply to --check', 'skein help proof');
   if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')), sender, answer);
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
@@ -39,7 +35,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
 function answerIn(flags: Parsed): Json | undefined {
   const text = flags.text('answer');
   if (text === null) return undefined;
-  if (flags.text('sender') === null) throw failure('usage', '--answer requires --sender', 'skein help proof');
   try {
     return copyJson(JSON.parse(text), 'the value');
   } catch (error) {

@@ -13,8 +13,7 @@ import { parseAge } from '../../../operations/age.ts';
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [age, host, dryRun] = [flags.text('older-than'), flags.words[0] ?? null, flags.on('dry-run')];
-  if (age === null) throw failure('usage', 'skein prune requires --older-than', EXAMPLE);
+  const [age, host, dryRun] = [flags.text('older-than')!, flags.words[0] ?? null, flags.on('dry-run')];
   const ageMs = parseAge(age);
   if (ageMs === null) throw failure('usage', `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`, EXAMPLE);
   if (host !== null && flags.on('all')) throw failure('usage', 'name one host or pass --all, not both', EXAMPLE);

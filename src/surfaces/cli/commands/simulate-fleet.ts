@@ -2,15 +2,13 @@
 import { resolve } from 'node:path';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
 import { messageOf, shellWord } from '../../../core/kernel/index.ts';
-import type { Outcome } from '../../../platform/index.ts';
-import { failure, refuse, unwrap } from '../../../platform/problem.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { loadFleet } from '../fleet/load.ts';
 import { sampleInputs } from '../fleet/sample-inputs.ts';
 
-const DEFAULTS = { seed: 1, seeds: 20, messages: 10 } as const;
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
 const SHOWN_MAX = 5;
 const CAUSE = 'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
@@ -19,7 +17,13 @@ const HELP = 'skein help simulate';
 export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const file = flags.words[0]!;
-  const numbers = unwrap(readNumbers(flags));
+  const misplaced = BUILT_IN_ONLY.find((name) => flags.text(name) !== null || flags.on(name));
+  if (misplaced !== undefined) throw failure('usage', `--${misplaced} applies only without a fleet file`, HELP);
+  const numbers = {
+    seed: flags.number('seed') ?? 1,
+    seeds: flags.number('seeds') ?? 20,
+    messages: flags.number('messages') ?? 10,
+  };
   const loaded = unwrap(await loadFleet(file, surface.cwd));
   const inputFile = flags.text('input');
   const path = inputFile === null ? null : resolve(surface.cwd, inputFile);
@@ -59,18 +63,4 @@ function describe(
     `with faults (${faults}): ${first === undefined ? 'the same results every time' : `${plural(failures.length, 'seed')} ended differently`}`,
     ...(first === undefined ? [] : [...listed(first.differences), CAUSE, `next: ${again(first.seed)}`]),
   ];
-}
-
-function readNumbers(flags: Parsed): Outcome<Record<keyof typeof DEFAULTS, number>> {
-  const misplaced = BUILT_IN_ONLY.find((name) => flags.text(name) !== null || flags.on(name));
-  if (misplaced !== undefined) return refuse('usage', `--${misplaced} applies only without a fleet file`, [], HELP);
-  const numbers: Record<keyof typeof DEFAULTS, number> = { ...DEFAULTS };
-  for (const name of ['seed', 'seeds', 'messages'] as const) {
-    const text = flags.text(name);
-    if (text === null) continue;
-    if (!/^[1-9]\d{0,5}$/.test(text))
-      return refuse('usage', `--${name} must be an integer from 1 to 999999, got "${text}"`, [], HELP);
-    numbers[name] = Number(text);
-  }
-  return { ok: true, value: numbers };
 }

@@ -5,25 +5,15 @@ import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
-const NUMBERS = {
-  agents: { least: 600, most: 1_000_000, usual: 30_000 },
-  operations: { least: 1, most: 1_000, usual: 6 },
-  'warm-up': { least: 0, most: 1_000, usual: 12 },
-} as const;
+const DEFAULTS = { agents: 30_000, operations: 6, 'warm-up': 12 } as const;
 const FOREIGN = ['seeds', 'input', 'messages', 'hosts', 'storm', 'without', 'only', 'codec', 'trace'];
 const NOTE = 'These figures come from a model of latency and failures in virtual time, not from real agents or a real network.';
 
 export async function simulateMeshVerb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const wrong = (what: string): Error => failure('usage', what, 'skein help simulate');
   const foreign = FOREIGN.find((name) => flags.text(name) !== null || flags.on(name));
-  if (foreign !== undefined) throw wrong(`--${foreign} does not apply to skein simulate mesh`);
-  for (const [name, { least, most }] of Object.entries(NUMBERS)) {
-    const text = flags.text(name);
-    if (text !== null && !(/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most))
-      throw wrong(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
-  }
-  const number = (name: keyof typeof NUMBERS): number => Number(flags.text(name) ?? NUMBERS[name].usual);
+  if (foreign !== undefined) throw failure('usage', `--${foreign} does not apply to skein simulate mesh`, 'skein help simulate');
+  const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
   const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];
   const total = warmUp + number('operations');
   const { stderr } = surface;

@@ -1,14 +1,11 @@
 /** `skein simulate`: a fleet on virtual time under faults drawn from a seed; a seed that fails is made smaller. Touches nothing. */
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
-import type { Problem } from '../../../platform/index.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural, type Style, symbol } from '../../shared/terminal.ts';
 
-const SEEDS_MAX = 10_000_000;
-const STORM_MAX = 3_600_000;
 const FAILED_SHOWN_MAX = 20;
 
 interface Failed extends SimulatedSeed {
@@ -23,10 +20,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
-  const { faultClasses, hostsMax, agentsMax, checkers } = SIMULATION;
-  const wishes = readWishes(flags, faultClasses, hostsMax, agentsMax);
-  if (!wishes.ok) throw new ProblemError(wishes.problem);
-  const { request, seeds, trace } = wishes;
+  const { checkers } = SIMULATION;
+  const [seeds, trace] = [flags.number('seeds') ?? 1, flags.on('trace')];
+  const request = readRequest(flags, seeds);
   const most = request.only === undefined ? 0 : SIMULATION.incidents(request);
   const beyond = request.only?.find((index) => index >= most);
   if (beyond !== undefined) {
@@ -139,56 +135,22 @@ function lines(
   ];
 }
 
-type Wishes =
-  | { readonly ok: true; readonly request: FleetRequest; readonly seeds: number; readonly trace: boolean }
-  | { readonly ok: false; readonly problem: Problem };
-
-function readWishes(flags: Parsed, classes: readonly string[], hostsMax: number, agentsMax: number): Wishes {
-  const no = (what: string): Wishes => usage(what, 'skein help simulate');
-  const many = Number(flags.text('agents'));
-  if (many > agentsMax)
-    return usage(
-      `--agents must be an integer from 1 to ${agentsMax}, got "${flags.text('agents')}"`,
-      'for up to a million agents: skein simulate mesh --agents N',
-    );
+function readRequest(flags: Parsed, seeds: number): FleetRequest {
+  const wrong = (what: string): Error => failure('usage', what, 'skein help simulate');
   const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);
-  if (misplaced !== undefined) return no(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
-  const numbers: Record<string, number | undefined> = {};
-  const bounds: readonly (readonly [string, number, number])[] = [
-    ['seeds', 1, SEEDS_MAX],
-    ['hosts', 2, hostsMax],
-    ['agents', 1, agentsMax],
-    ['storm', 1, STORM_MAX],
-  ];
-  for (const [name, least, most] of bounds) {
-    const text = flags.text(name);
-    if (text === null) continue;
-    const value = /^[0-9]{1,9}$/.test(text) ? Number(text) : -1;
-    if (value < least || value > most) return no(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
-    numbers[name] = value;
-  }
-  const { hosts, agents, storm, seeds = 1 } = numbers;
+  if (misplaced !== undefined) throw wrong(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const seed = flags.text('seed') ?? '1';
-  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) return no(`--seeds needs a numeric --seed to count from, got "${seed}"`);
-  const without = (flags.text('without') ?? '').split(',').filter((word) => word !== '');
-  const unknown = without.find((word) => !classes.includes(word));
-  if (unknown !== undefined) return no(`unknown fault class "${unknown}" for --without: choose from ${classes.join(', ')}`);
-  const only = flags.text('only');
-  if (only !== null && only !== 'none' && !/^[0-9]{1,4}(,[0-9]{1,4})*$/.test(only))
-    return no(`--only takes incident indexes such as 0,3 or the word none, got "${only}"`);
-  if (seeds > 1 && only !== null && only !== 'none') return no('--only applies to a single seed: remove --seeds');
+  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) throw wrong(`--seeds needs a numeric --seed to count from, got "${seed}"`);
+  const [without, only] = [flags.value<FaultClass[]>('without') ?? [], flags.value<number[]>('only')];
+  if (seeds > 1 && only !== null && only.length > 0) throw wrong('--only applies to a single seed: remove --seeds');
+  const [hosts, agents, storm] = [flags.number('hosts'), flags.number('agents'), flags.number('storm')];
   return {
-    ok: true,
-    seeds,
-    trace: flags.on('trace'),
-    request: {
-      seed,
-      ...(hosts === undefined ? {} : { hosts }),
-      ...(agents === undefined ? {} : { agents }),
-      ...(storm === undefined ? {} : { storm }),
-      ...(without.length === 0 ? {} : { without: without as FaultClass[] }),
-      ...(flags.on('codec') ? { codec: true } : {}),
-      ...(only === null ? {} : { only: only === 'none' ? [] : only.split(',').map(Number) }),
-    },
+    seed,
+    ...(hosts === null ? {} : { hosts }),
+    ...(agents === null ? {} : { agents }),
+    ...(storm === null ? {} : { storm }),
+    ...(without.length === 0 ? {} : { without }),
+    ...(flags.on('codec') ? { codec: true } : {}),
+    ...(only === null ? {} : { only }),
   };
 }

@@ -3,7 +3,6 @@ import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
-import { failure } from '../../../platform/problem.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -13,8 +12,6 @@ import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-out
 
 export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
-  if (flags.text('to') !== null && !flags.on('checkpoint'))
-    throw failure('usage', '--to needs --checkpoint', 'skein verify --all --checkpoint --to s3://BUCKET/KEY');
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);

@@ -17,7 +17,6 @@ type Versions = Readonly<Record<string, string>>;
 type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Versions>> & { readonly scripts?: unknown };
 
 export async function writeChatStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.on('fleet')) throw failure('usage', '--chat and --fleet write different starters', 'give one of them');
   const { cwd } = surface;
   // `.mts`, because the project's package.json may declare CommonJS.
   const sources = await Promise.all(FILES.map((name) => readFile(join(PACKAGE, 'examples/chat', name), 'utf8')));

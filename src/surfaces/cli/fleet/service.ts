@@ -4,13 +4,14 @@ import type { ClusterOptions, FleetDefinition } from '../../../features/fleet/in
 import { messageOf } from '../../../core/kernel/index.ts';
 import { makeHome, type Outcome, startTraceExport } from '../../../platform/index.ts';
 import type { ApiServer } from '../../http/index.ts';
-import { ACCESS, type Parsed, usage } from '../../shared/flags.ts';
+import type { Address } from '../../shared/flag-types.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { nodeOptions } from '../cluster/address.ts';
 import type { EventLog } from './event-log.ts';
 import { Supervisor } from './supervisor.ts';
 
-const DRAIN_SECONDS = '25'; // Kubernetes kills a pod 30 seconds after SIGTERM
+const DRAIN_SECONDS = 25; // Kubernetes kills a pod 30 seconds after SIGTERM
 
 export interface ServedFleet {
   readonly definition: FleetDefinition;
@@ -25,26 +26,10 @@ export interface ServiceSettings {
   readonly cluster: ClusterOptions;
 }
 
-interface Address {
-  readonly host: string;
-  readonly port: number;
-}
-
-export function serviceSettings(command: string, flags: Parsed, surface: Surface): Outcome<ServiceSettings> {
-  const seconds = flags.text('drain-seconds') ?? DRAIN_SECONDS;
-  if (!/^\d{1,6}(\.\d+)?$/.test(seconds))
-    return usage(`--drain-seconds takes a number of seconds, not "${seconds}"`, `skein help ${command}`);
-  const text = flags.text('listen');
-  const [, bracketed, plain, port] = /^(?:(?:\[([^\]]+)\]|([^:]+)):)?(\d{1,5})$/.exec(text ?? '0') ?? [];
-  if (port === undefined || Number(port) > 65_535)
-    return usage(`--listen takes a port or HOST:PORT, not "${text}"`, `skein ${command} --listen 9090`);
-  const address = text === null ? null : { host: bracketed ?? plain ?? '127.0.0.1', port: Number(port) };
-  const unused = Object.keys(ACCESS).find((flag) => address === null && flags.text(flag) !== null);
-  if (unused !== undefined) return usage(`--${unused} needs --listen`, `skein help ${command}`);
+export function serviceSettings(flags: Parsed, surface: Surface): Outcome<ServiceSettings> {
+  const [seconds, address] = [flags.number('drain-seconds') ?? DRAIN_SECONDS, flags.value<Address>('listen')];
   const cluster = nodeOptions(flags, surface);
-  return cluster.ok
-    ? { ok: true, value: { drainMs: Math.round(Number(seconds) * 1000), address, cluster: cluster.value } }
-    : cluster;
+  return cluster.ok ? { ok: true, value: { drainMs: Math.round(seconds * 1000), address, cluster: cluster.value } } : cluster;
 }
 
 /** `--listen` serves the first fleet. If one fleet fails, the others are stopped too. */

@@ -24,8 +24,7 @@ export async function inEachFleet<T extends { readonly unreached: readonly strin
   surface: Surface,
   act: (users: ServedUsers, user: string) => Promise<T>,
 ): Promise<FleetResults<T>> {
-  const user = flags.text('user') ?? '';
-  if (user === '') throw failure('usage', `skein ${command} needs the id of an end user`, `skein ${command} --user ID`);
+  const user = flags.text('user')!;
   const [cluster, named] = [unwrap(givenAddress(flags, surface)), flags.text('fleet')];
   const home = unwrap(homeOf(flags, surface, { create: cluster !== null }));
   const { names, unreadable } =

@@ -1,4 +1,5 @@
 /** The commands that verify, replay and recover recorded work. */
+import { integer } from '../../shared/flag-types.ts';
 import { HOME } from '../../shared/flags.ts';
 import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
@@ -27,7 +28,12 @@ export const AUDIT: Commands = {
         default: 'the keys stored with the ledger',
       },
       checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
-      to: { type: 'string', value: 'URL', help: 'With --checkpoint: also store it as a new object at s3://BUCKET/KEY' },
+      to: {
+        type: 'string',
+        value: 'URL',
+        needs: ['checkpoint'],
+        help: 'With --checkpoint: also store it as a new object at s3://BUCKET/KEY',
+      },
       proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
@@ -60,15 +66,22 @@ export const AUDIT: Commands = {
       sender: {
         type: 'string',
         value: 'AGENT',
+        needs: ['check', 'keys'],
         help: 'With --check and --keys: list what this agent, shard or member sent; exit with 1 if nothing',
       },
-      answer: { type: 'string', value: 'JSON', help: 'With --sender: exit with 1 unless the member gave this answer' },
+      answer: {
+        type: 'string',
+        value: 'JSON',
+        needs: ['sender'],
+        help: 'With --sender: exit with 1 unless the member gave this answer',
+      },
       since: {
         type: 'string',
         value: 'TIME',
+        excludes: { flags: ['check'] },
         help: 'For a shard: start of the period, as an age such as 2h or an ISO 8601 time',
       },
-      until: { type: 'string', value: 'TIME', help: 'For a shard: end of the period' },
+      until: { type: 'string', value: 'TIME', excludes: { flags: ['check'] }, help: 'For a shard: end of the period' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
@@ -89,7 +102,7 @@ export const AUDIT: Commands = {
     flags: {
       since: { type: 'string', value: 'TIME', help: 'Start of the period: an age such as 2h, or an ISO 8601 time with a zone' },
       until: { type: 'string', value: 'TIME', help: 'End of the period, in the same forms' },
-      markdown: { type: 'boolean', help: 'Print Markdown, also when the output is piped' },
+      markdown: { type: 'boolean', excludes: { flags: ['json'] }, help: 'Print Markdown, also when the output is piped' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },
@@ -119,7 +132,15 @@ export const AUDIT: Commands = {
     description: [
       'Copies the state of a run (default: the newest) at one ledger entry into a new run with its own branch. Start the new run with `skein resume`. `skein explain` shows entry numbers.',
     ],
-    flags: { at: { type: 'string', value: 'N', help: 'Ledger entry to fork at (required)' } },
+    flags: {
+      at: {
+        type: 'string',
+        value: 'N',
+        accepts: { ...integer(0, 999_999_999_999_999, /^\d{1,15}$/), expected: 'the number of a ledger entry', example: '40' },
+        required: { what: 'the number of a ledger entry', example: 'skein fork 12 --at 40' },
+        help: 'Ledger entry to fork at (required)',
+      },
+    },
     examples: [['skein fork 12 --at 40', 'Fork run 12 at entry 40']],
     guide: 'guides/audit.md',
     load: () => import('../commands/fork.ts'),
@@ -149,7 +170,11 @@ export const AUDIT: Commands = {
       cause: { type: 'string', value: 'ID', help: 'Only this cause, as `groups` prints it' },
       ...MESSAGE_FILTER,
       yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
-      restart: { type: 'boolean', help: 'With `retry`: start again, and repeat all finished steps' },
+      restart: {
+        type: 'boolean',
+        excludes: { flags: ['from'] },
+        help: 'With `retry`: start again, and repeat all finished steps',
+      },
       from: { type: 'string', value: 'STEP', help: 'With `retry`: repeat this step and those after it' },
       'dry-run': { type: 'boolean', help: 'With `retry` or `--all`: only say what would happen' },
       ...HOME,
@@ -172,7 +197,12 @@ export const AUDIT: Commands = {
       'Deletes journaled inputs, ledger entries and unreferenced blobs of one host, or of all (default), also while they run. Name a flow, or a host as `skein verify --all` does. The ledger records the pruning and still verifies. State, open messages and dead letters are kept. For runs, see `skein runs prune`.',
     ],
     flags: {
-      'older-than': { type: 'string', value: 'AGE', help: 'Delete what is older than this, such as 12h or 30d (required)' },
+      'older-than': {
+        type: 'string',
+        value: 'AGE',
+        required: { what: 'an age', example: 'skein prune --older-than 30d --dry-run' },
+        help: 'Delete what is older than this, such as 12h or 30d (required)',
+      },
       'dry-run': { type: 'boolean', help: 'Show what would be deleted, and delete nothing' },
       all: { type: 'boolean', help: 'Prune every host; the same as naming none' },
       ...ON_CLUSTER_FLEET,

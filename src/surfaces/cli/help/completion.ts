@@ -28,7 +28,12 @@ function entriesOf(commands: Commands): Entry[] {
     name,
     summary,
     subcommands: subcommands.map(([usage, text]) => ({ name: usage.split(' ')[0]!, summary: plain(text) })),
-    flags: Object.entries({ ...flags, ...COMMON }).map(([long, flag]) => ({ ...flag, name: long, summary: plain(flag.help) })),
+    flags: Object.entries({ ...flags, ...COMMON }).map(([long, flag]) => ({
+      ...(flag.accepts?.choices && { choices: flag.accepts.choices }),
+      ...flag,
+      name: long,
+      summary: plain(flag.help),
+    })),
   }));
   return [
     ...entries,

@@ -1,4 +1,5 @@
 /** The commands that stop agents and that decide what agents and operators may do. */
+import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import { ON_CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
@@ -104,7 +105,13 @@ export const CONTROL: Commands = {
       ['set <role=key>...', 'Replace the operators; the current operators must confirm'],
     ],
     flags: {
-      needs: { type: 'string', value: 'M', help: 'set: number of different roles needed to lift a halt', default: '1' },
+      needs: {
+        type: 'string',
+        value: 'M',
+        acceptsIn: { set: integer(1, 99) },
+        help: 'set: number of different roles needed to lift a halt',
+        default: '1',
+      },
       ...KEY,
       ...HOME,
       ...ON_CLUSTER,
@@ -138,6 +145,7 @@ export const CONTROL: Commands = {
       'clock-bound': {
         type: 'string',
         value: 'MS',
+        acceptsIn: { follow: { ...number(0, Infinity), expected: 'a number of milliseconds', example: '100' } },
         help: 'follow: maximum offset between the two clocks. If it is above 250 or unknown, each lease is requested separately',
         default: 'unknown',
       },
@@ -170,13 +178,25 @@ export const CONTROL: Commands = {
     ],
     flags: {
       coverage: { type: 'boolean', help: 'test: list the policies that no test case reaches' },
-      last: { type: 'string', value: 'N', help: 'shadow: number of recorded decisions to replay', default: '10000' },
+      last: {
+        type: 'string',
+        value: 'N',
+        acceptsIn: { shadow: COUNT },
+        help: 'shadow: number of recorded decisions to replay',
+        default: '10000',
+      },
       key: { type: 'string', value: 'FILE', help: 'activate, rollback, grant, accept: your Ed25519 private key, in PEM format' },
       to: { type: 'string', value: 'KEY', help: "grant: the recipient's public key, as a PEM file or in hexadecimal" },
       action: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted action, such as `order.intent.*`' },
       resource: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted resource, such as `venue:*`' },
       limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
-      hours: { type: 'string', value: 'N', help: 'grant: hours until the capability expires', default: '8' },
+      hours: {
+        type: 'string',
+        value: 'N',
+        acceptsIn: { grant: COUNT },
+        help: 'grant: hours until the capability expires',
+        default: '8',
+      },
       as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
       ...HOME,
       ...ON_CLUSTER,

@@ -1,4 +1,19 @@
 /** The commands that run a fleet of durable agents and talk to it. */
+import {
+  ADDRESS,
+  ATTRIBUTE,
+  COUNT,
+  DATE,
+  DECIMAL,
+  DELAY,
+  DIGITS,
+  type FlagType,
+  integer,
+  LABEL,
+  number,
+  numberMatching,
+  oneOf,
+} from '../../shared/flag-types.ts';
 import { ACCESS, type Flags, HOME } from '../../shared/flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
@@ -9,10 +24,26 @@ const RUNNING_FLEET: Flags = {
   ...HOME,
 };
 
-const OF_USER: Flags = {
-  user: { type: 'string', value: 'ID', help: "The user's id, as in their messages (required)" },
-  ...RUNNING_FLEET,
-  fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'all in the state directory' },
+function userFlags(command: string): Flags {
+  return {
+    user: {
+      type: 'string',
+      value: 'ID',
+      required: { what: 'the id of an end user', example: `skein ${command} --user ID` },
+      help: "The user's id, as in their messages (required)",
+    },
+    ...RUNNING_FLEET,
+    fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'all in the state directory' },
+  };
+}
+
+const UNSIGNED_DECIMAL = /^\d*\.?\d+$/;
+
+const PERCENT = number(0, 100, DECIMAL);
+const PERCENT_WITH_OPTIONAL_SIGN: FlagType = {
+  ...PERCENT,
+  example: '10',
+  parse: (text) => PERCENT.parse(text.replace(/%$/, '')),
 };
 
 export const MESSAGE_FILTER: Flags = {
@@ -51,12 +82,14 @@ export const SERVICE: Flags = {
   listen: {
     type: 'string',
     value: '[HOST:]PORT',
+    accepts: ADDRESS,
     help: 'Serve the HTTP API, the console, /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
   },
-  ...ACCESS,
+  ...Object.fromEntries(Object.entries(ACCESS).map(([name, flag]) => [name, { ...flag, needs: ['listen'] }])),
   'drain-seconds': {
     type: 'string',
     value: 'N',
+    accepts: numberMatching(/^\d{1,6}(\.\d+)?$/, 'a number of seconds below 1000000', '25'),
     help: 'Time that running handlers get to finish on a stop or reload',
     default: '25',
   },
@@ -67,9 +100,23 @@ export const SERVICE: Flags = {
     help: 'Name of this node, unique in the cluster',
     default: 'SKEIN_NODE, or the name it had before',
   },
-  label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'Label of this node, such as `region=eu`' },
-  'lease-seconds': { type: 'string', value: 'N', help: 'Time for which a silent node keeps its partitions', default: '10' },
-  partitions: { type: 'string', value: 'N', help: 'Number of partitions of a new cluster', default: '12' },
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Label of this node, such as `region=eu`' },
+  'lease-seconds': {
+    type: 'string',
+    value: 'N',
+    accepts: number(0.5, 600, /^[\d.]+$/),
+    showsRange: true,
+    help: 'Time for which a silent node keeps its partitions',
+    default: '10',
+  },
+  partitions: {
+    type: 'string',
+    value: 'N',
+    accepts: integer(1, 256),
+    showsRange: true,
+    help: 'Number of partitions of a new cluster',
+    default: '12',
+  },
 };
 
 export const FLEET: Commands = {
@@ -112,18 +159,41 @@ export const FLEET: Commands = {
       id: {
         type: 'string',
         value: 'ID',
+        excludes: { flags: ['key'] },
         help: 'Id of your choice, for `skein signal` and `skein cancel`; also an idempotency key',
       },
       attribute: {
         type: 'string',
         multiple: true,
         value: 'NAME=VALUE',
+        accepts: ATTRIBUTE,
         help: 'Searchable attribute. A JSON number, boolean or string is read as such, and anything else as text',
       },
-      delay: { type: 'string', value: 'TIME', help: 'Handle it after a time such as `500ms`, `30s`, `5m`, `2h` or `7d`' },
-      at: { type: 'string', value: 'DATE', help: 'Handle it at an ISO 8601 time with a zone, such as `2030-01-31T09:00Z`' },
-      priority: { type: 'string', value: 'N', help: 'Queued messages with a higher integer start first', default: '0' },
-      queue: { type: 'boolean', help: 'If the fleet is down, store the message for its next start. Needs `--fleet`' },
+      delay: {
+        type: 'string',
+        value: 'TIME',
+        accepts: DELAY,
+        excludes: { flags: ['at'] },
+        help: 'Handle it after a time such as `500ms`, `30s`, `5m`, `2h` or `7d`',
+      },
+      at: {
+        type: 'string',
+        value: 'DATE',
+        accepts: DATE,
+        help: 'Handle it at an ISO 8601 time with a zone, such as `2030-01-31T09:00Z`',
+      },
+      priority: {
+        type: 'string',
+        value: 'N',
+        accepts: numberMatching(/^-?\d+$/, 'an integer', '10'),
+        help: 'Queued messages with a higher integer start first',
+        default: '0',
+      },
+      queue: {
+        type: 'boolean',
+        excludes: { flags: ['wait', 'stream'], because: 'it does not wait for the fleet' },
+        help: 'If the fleet is down, store the message for its next start. Needs `--fleet`',
+      },
       wait: { type: 'boolean', help: 'Wait for the result; exit with 1 if the message fails' },
       stream: { type: 'boolean', help: 'Print its chunks live (NDJSON when piped); exit with 1 if the message fails' },
       ...RUNNING_FLEET,
@@ -167,7 +237,7 @@ export const FLEET: Commands = {
     flags: {
       ...MESSAGE_FILTER,
       ...MESSAGE_STATE,
-      limit: { type: 'string', value: 'N', help: 'Number of messages to list', default: '50' },
+      limit: { type: 'string', value: 'N', accepts: COUNT, help: 'Number of messages to list', default: '50' },
       fleet: { type: 'string', value: 'NAME', help: 'Fleet or flow to search', default: 'all' },
       ...CLUSTER,
       ...HOME,
@@ -208,7 +278,7 @@ export const FLEET: Commands = {
     description: [
       'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
     ],
-    flags: OF_USER,
+    flags: userFlags('forget'),
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
     load: () => import('../fleet/commands/forget.ts'),
@@ -220,7 +290,7 @@ export const FLEET: Commands = {
     description: [
       'Prints one JSON document. A cluster must be running. Exits with 1 if something is left out, which `unreached` names.',
     ],
-    flags: OF_USER,
+    flags: userFlags('export'),
     examples: [['skein export --user ann > ann.json', "Save a user's data"]],
     guide: 'guides/users.md#export-a-user',
     load: () => import('../fleet/commands/export.ts'),
@@ -236,7 +306,7 @@ export const FLEET: Commands = {
       from: {
         type: 'string',
         value: 'WHERE',
-        choices: ['earliest', 'latest'],
+        accepts: oneOf(['earliest', 'latest']),
         help: 'Move the cursor to the earliest stored output, or past the latest',
       },
       'no-follow': { type: 'boolean', help: 'Exit when no output is left, instead of waiting for more' },
@@ -262,6 +332,8 @@ export const FLEET: Commands = {
       percent: {
         type: 'string',
         value: 'N',
+        accepts: PERCENT_WITH_OPTIONAL_SIGN,
+        showsRange: true,
         help: 'set: share of keys that get the value; the others get the default',
         default: '100',
       },
@@ -284,8 +356,22 @@ export const FLEET: Commands = {
       'Exits with 1 on steady growth, a lost or doubled message, a dead letter or a crash, and with 3 if the run was too short to judge.',
     ],
     flags: {
-      minutes: { type: 'string', value: 'N', help: 'How long to send inputs', default: '10' },
-      rate: { type: 'string', value: 'N', help: 'Inputs per second', default: '10' },
+      minutes: {
+        type: 'string',
+        value: 'N',
+        accepts: number(0.01, 20_160, UNSIGNED_DECIMAL),
+        showsRange: true,
+        help: 'How long to send inputs',
+        default: '10',
+      },
+      rate: {
+        type: 'string',
+        value: 'N',
+        accepts: number(0.001, 100_000, UNSIGNED_DECIMAL),
+        showsRange: true,
+        help: 'Inputs per second',
+        default: '10',
+      },
       input: {
         type: 'string',
         value: 'FILE',
@@ -295,6 +381,7 @@ export const FLEET: Commands = {
       kills: {
         type: 'string',
         value: 'N',
+        accepts: integer(0, 10_000, DIGITS),
         help: 'Kill and restart the process N times in the first third of the run',
         default: '0',
       },
@@ -357,7 +444,14 @@ export const FLEET: Commands = {
       ['rotate-key', 'Encrypt new data under a new data key, or with `--to` replace the master key'],
     ],
     flags: {
-      'ttl-seconds': { type: 'string', value: 'N', help: 'With `token`: time until it expires', default: '3600' },
+      'ttl-seconds': {
+        type: 'string',
+        value: 'N',
+        accepts: integer(1, 30 * 24 * 3600),
+        showsRange: true,
+        help: 'With `token`: time until it expires',
+        default: '3600',
+      },
       to: { type: 'string', value: 'SOURCE', help: 'With `rotate-key`: `env:NAME`, `file:PATH` or `vault:MOUNT/NAME`' },
       fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one' },
       ...CLUSTER,

@@ -1,6 +1,28 @@
 /** The flags of the mesh commands. Their implementations read these too, and must not import the table that loads them. */
-import { type Flag, type Flags, HOME, LISTEN, YES } from '../../shared/flags.ts';
+import {
+  ANY_NOTATION,
+  custom,
+  integer,
+  LABEL,
+  oneOf,
+  PORT,
+  POSITIVE_NUMBER,
+  QUORUM,
+  SHARE,
+  TARGET_TIME,
+  timeout,
+} from '../../shared/flag-types.ts';
+import { type Flag, type Flags, HOME, YES } from '../../shared/flags.ts';
 import { CLUSTER } from './cluster-flags.ts';
+
+export const AGENTS_MAX = 1_000_000;
+
+const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
+
+const TIMEOUT = timeout();
+
+/** A number without a unit is in milliseconds. */
+const WINDOW = custom(TIMEOUT.expected, '50ms', (text) => TIMEOUT.parse(/^\d+$/.test(text) ? `${text}ms` : text));
 
 export const CAPABILITY: Flag = {
   type: 'string',
@@ -18,12 +40,14 @@ export const DELIVERY: Flags = {
   at: {
     type: 'string',
     value: 'TIME',
+    accepts: TARGET_TIME,
     help: 'Time at which the agents act: 14:30, 14:30:05 or +30s',
     default: 'as soon as enough agents are ready',
   },
   quorum: {
     type: 'string',
     value: 'SHARE',
+    accepts: QUORUM,
     help: 'Share of the agents that is enough, such as `95%`, or their number',
     default: "the strategy's",
   },
@@ -31,6 +55,7 @@ export const DELIVERY: Flags = {
     type: 'string',
     value: '0..3',
     choices: ['0', '1', '2', '3'],
+    accepts: { ...integer(0, 3), expected: '0 (background), 1 (normal), 2 (urgent) or 3 (critical)', example: '2' },
     help: '0 background, 1 normal, 2 urgent, 3 critical',
     default: '1',
   },
@@ -43,16 +68,30 @@ export const FLEET: Flags = {
   ...HOME,
 };
 
+// The parser checks the types of `CALL`, `ACT` and `GATHER` for every subcommand, because the other subcommands refuse these flags.
 const CALL: Flags = {
   quorum: {
     type: 'string',
     value: 'SHARE',
+    accepts: QUORUM,
+    acceptsIn: { act: SHARE },
     help: 'act, gather: share of the members that is enough, such as `95%`; for gather also a number of answers',
     default: '100%',
   },
-  timeout: { type: 'string', value: 'TIME', help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`' },
+  timeout: {
+    type: 'string',
+    value: 'TIME',
+    accepts: TIMEOUT,
+    help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`',
+  },
   member: { type: 'string', multiple: true, value: 'NAME', help: 'act, gather: only this member' },
-  label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'act, gather: only members with this label' },
+  label: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    accepts: LABEL,
+    help: 'act, gather: only members with this label',
+  },
   priority: {
     ...DELIVERY['priority']!,
     help: 'act, gather: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
@@ -62,12 +101,24 @@ const CALL: Flags = {
 
 const ACT: Flags = {
   at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
-  window: { type: 'string', value: 'TIME', help: 'act: largest distance from the target time that is on time', default: '50ms' },
-  margin: { type: 'string', value: 'TIME', help: 'act: time allowed for stalls after the decision', default: '100ms' },
+  window: {
+    type: 'string',
+    value: 'TIME',
+    accepts: WINDOW,
+    help: 'act: largest distance from the target time that is on time',
+    default: '50ms',
+  },
+  margin: {
+    type: 'string',
+    value: 'TIME',
+    accepts: TIMEOUT,
+    help: 'act: time allowed for stalls after the decision',
+    default: '100ms',
+  },
   outcomes: {
     type: 'string',
     value: 'WHICH',
-    choices: ['all', 'exceptions'],
+    accepts: oneOf(['all', 'exceptions']),
     help: 'act: list `all` members, or only the `exceptions`',
     default: 'all',
   },
@@ -75,6 +126,7 @@ const ACT: Flags = {
     type: 'string',
     value: 'NAME',
     choices: ['wave', 'parallel', 'priority-first'],
+    excludes: { flags: ['at'], because: 'each phase of a cascade has its own target time' },
     help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
   },
   key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
@@ -92,9 +144,24 @@ export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new 
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);
 
+// The subcommands of a numbered mesh ignore each other's flags, so each type applies to one subcommand.
 export const MESH_FLAGS: Flags = {
-  agents: { type: 'string', value: 'N', help: 'up: number of agents, 60 to 1000000', default: '30000' },
-  hosts: { type: 'string', value: 'N', help: 'up: number of host threads, 1 to 64', default: '2' },
+  agents: {
+    type: 'string',
+    value: 'N',
+    acceptsIn: { up: { ...integer(60, AGENTS_MAX, ANY_NOTATION), example: '30000' } },
+    showsRange: true,
+    help: 'up: number of agents',
+    default: '30000',
+  },
+  hosts: {
+    type: 'string',
+    value: 'N',
+    acceptsIn: { up: integer(1, 64, ANY_NOTATION) },
+    showsRange: true,
+    help: 'up: number of host threads',
+    default: '2',
+  },
   work: {
     type: 'string',
     value: 'WHAT',
@@ -122,18 +189,30 @@ export const MESH_FLAGS: Flags = {
     value: 'CMD',
     help: 'up: command that notifies a person of a job. It receives SKEIN_PERSON, SKEIN_JOB, and the question on standard input',
   },
-  listen: { ...LISTEN.listen, help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+  listen: {
+    type: 'string',
+    value: 'PORT',
+    acceptsIn: { up: PORT },
+    help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port',
+  },
   class: {
     type: 'string',
     value: 'A..F',
-    choices: ['A', 'B', 'C', 'D', 'E', 'F'],
+    choices: CLASSES,
+    acceptsIn: { add: oneOf(CLASSES, (text) => text.toUpperCase()) },
     help: 'add: class of the new agents',
     default: 'A',
   },
   existing: { type: 'boolean', help: 'add: fill existing clusters before creating new ones' },
   open: { type: 'boolean', help: 'conflicts: only unresolved conflicts' },
   type: { type: 'string', value: 'TYPE', help: 'conflicts: only this type, such as data-contradiction or hash-mismatch' },
-  hours: { type: 'string', value: 'N', help: 'conflicts: only those of the last N hours', default: 'all' },
+  hours: {
+    type: 'string',
+    value: 'N',
+    acceptsIn: { conflicts: POSITIVE_NUMBER },
+    help: 'conflicts: only those of the last N hours',
+    default: 'all',
+  },
   before: { type: 'string', value: 'ID', help: 'conflicts: only those older than this conflict' },
   capability: { type: 'string', value: 'NAME,..', help: "on-call: the person's capabilities", default: 'judgment' },
   consents: {

@@ -1,10 +1,21 @@
 /** The commands that operate a mesh. */
+import { ANY_NOTATION, custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
 import { CAPABILITY, DELIVERY, FLEET, MESH_FLAGS } from './mesh-flags.ts';
 
 const STRATEGIES = ['pipelined', 'parallel', 'wave', 'priority-first'];
 const STRATEGY_HELP =
   '`pipelined` (all together, 95 % must be ready), `parallel` (all together, 90 % suffice), `wave` (coordinators, then leads, then the rest) or `priority-first` (class by class)';
+
+const STAGES = custom('a list of capabilities', 'database,reasoning', (text) => {
+  const stages = text.split(',').map((stage) => stage.trim());
+  return stages.includes('') ? null : stages;
+});
+
+/** The common strategies and a command's own. An underscore may replace a hyphen. */
+function strategy(...own: readonly string[]): FlagType {
+  return oneOf([...own, ...STRATEGIES], (text) => text.replaceAll('_', '-'));
+}
 
 export const MESH: Commands = {
   mesh: {
@@ -64,11 +75,12 @@ export const MESH: Commands = {
       "Delivers the text to every agent, and counts who received it. A module's `commit` runs at the target time; its default export runs on receipt.",
     ],
     flags: {
-      strategy: { type: 'string', value: 'NAME', choices: STRATEGIES, help: `Delivery order: ${STRATEGY_HELP}` },
+      strategy: { type: 'string', value: 'NAME', accepts: strategy(), help: `Delivery order: ${STRATEGY_HELP}` },
       ...DELIVERY,
       minutes: {
         type: 'string',
         value: 'N',
+        accepts: POSITIVE_NUMBER,
         help: "Time limit in minutes for a module's calls",
         default: '0.5, or 10 for `prepare`',
       },
@@ -83,18 +95,34 @@ export const MESH: Commands = {
     summary: 'Ask a sample of the mesh a question',
     description: ['Asks a question that has no side effects, and groups equal answers.'],
     flags: {
-      sample: { type: 'string', value: 'N', help: 'Number of agents to ask', default: '100, or 1 if they run an agent program' },
+      sample: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(1, Infinity, ANY_NOTATION),
+        help: 'Number of agents to ask',
+        default: '100, or 1 if they run an agent program',
+      },
       capability: CAPABILITY,
       strategy: {
         type: 'string',
         value: 'NAME',
-        choices: ['gather', ...STRATEGIES],
+        accepts: strategy('gather'),
         help: `\`gather\` asks a sample. These ask every agent: ${STRATEGY_HELP}`,
         default: 'gather',
       },
       ...DELIVERY,
-      minutes: { type: 'string', value: 'N', help: 'Time limit in minutes', default: '2 for a module, 30 for a program' },
-      hedge: { type: 'boolean', help: "Repeat a module's slowest calls on standbys; only if a second call does no harm" },
+      minutes: {
+        type: 'string',
+        value: 'N',
+        accepts: POSITIVE_NUMBER,
+        help: 'Time limit in minutes',
+        default: '2 for a module, 30 for a program',
+      },
+      hedge: {
+        type: 'boolean',
+        excludes: { flags: ['at'] },
+        help: "Repeat a module's slowest calls on standbys; only if a second call does no harm",
+      },
     },
     examples: [
       ["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'],
@@ -115,17 +143,24 @@ export const MESH: Commands = {
       stages: {
         type: 'string',
         value: 'NAME,..',
+        accepts: STAGES,
         help: "Run one agent per capability in sequence; each receives the previous agent's answer",
       },
       strategy: {
         type: 'string',
         value: 'NAME',
-        choices: ['direct', 'pipeline', ...STRATEGIES],
+        accepts: strategy('direct', 'pipeline'),
         help: `\`direct\` picks one agent, and \`pipeline\` follows --stages. These give the task to every agent: ${STRATEGY_HELP}`,
         default: 'direct',
       },
       ...DELIVERY,
-      minutes: { type: 'string', value: 'N', help: 'Time limit in minutes', default: '30 for a program, 60 for a person' },
+      minutes: {
+        type: 'string',
+        value: 'N',
+        accepts: POSITIVE_NUMBER,
+        help: 'Time limit in minutes',
+        default: '30 for a program, 60 for a person',
+      },
     },
     examples: [
       ["skein delegate 'Why did orders drop?' --capability database", 'Pick an agent by capability'],

@@ -1,11 +1,14 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
+import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
+
+const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
 
 const NOT_FOR_TICKETS = ['message', 'read-as', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
 
@@ -111,7 +114,14 @@ export const RUNNING: Commands = {
         short: 'f',
         help: 'Keep printing until the run ends, or for a fleet until Ctrl-C (NDJSON when piped)',
       },
-      last: { type: 'string', value: 'N', help: 'For a fleet or flow: number of past events to show', default: '100' },
+      last: {
+        type: 'string',
+        value: 'N',
+        accepts: { ...integer(0, 100_000, ANY_NOTATION), example: '1000' },
+        showsRange: true,
+        help: 'For a fleet or flow: number of past events to show',
+        default: '100',
+      },
       full: { type: 'boolean', help: 'Show tool input and output in full' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
@@ -189,7 +199,7 @@ export const RUNNING: Commands = {
     flags: {
       ...LIMITS,
       ...REMOTE,
-      ...LISTEN,
+      listen: { ...LISTEN.listen, acceptsIn: { 'halt/': null } }, // lifting a halt ignores it
       ...FAIL_ON,
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
@@ -370,7 +380,11 @@ export const SETUP: Commands = {
     flags: {
       print: { type: 'boolean', help: 'Print the file instead of writing it' },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
-      chat: { type: 'boolean', help: 'Write a chat application instead' },
+      chat: {
+        type: 'boolean',
+        excludes: { flags: ['fleet'], because: 'they write different starters' },
+        help: 'Write a chat application instead',
+      },
     },
     examples: [
       ['skein init', 'Write the file'],
@@ -415,8 +429,8 @@ export const INSPECT: Commands = {
     ],
     flags: {
       force: { type: 'boolean', help: 'drop: remove the run even if it has unmerged or held changes' },
-      keep: { type: 'string', value: 'N', help: 'prune: keep the newest N runs', default: '20' },
-      days: { type: 'string', value: 'N', help: 'prune: keep the runs of the last N days', default: '7' },
+      keep: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the newest N runs', default: '20' },
+      days: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the runs of the last N days', default: '7' },
       'dry-run': { type: 'boolean', help: 'prune: only list the runs that would be removed' },
     },
     examples: [
@@ -527,7 +541,13 @@ export const INSPECT: Commands = {
       'Programs use the HTTP API with the token in the file `api.token` of the state directory, or in `SKEIN_API_TOKEN`.',
     ],
     flags: {
-      listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+      listen: {
+        type: 'string',
+        value: '[HOST:]PORT',
+        accepts: LENIENT_ADDRESS,
+        help: 'Address to listen on',
+        default: '127.0.0.1, any free port',
+      },
       ...ACCESS,
       ...HOME,
       ...CLUSTER,

@@ -1,6 +1,21 @@
 /** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
 import type { FaultClass } from '../../../features/simulate/index.ts';
-import { HOME, RUN, YES } from '../../shared/flags.ts';
+import {
+  ANY_NOTATION,
+  COUNT,
+  custom,
+  DIGITS,
+  HTTP_URL,
+  integer,
+  LENIENT_ADDRESS,
+  LENIENT_DATE,
+  number,
+  numberMatching,
+  oneOf,
+  type Pair,
+  timeout,
+} from '../../shared/flag-types.ts';
+import { HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
 import { CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
@@ -23,6 +38,32 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
   activity: true,
   delay: true,
 };
+
+const FAULT_CLASSES = custom(`a list of the fault classes ${Object.keys(FAULTS).join(', ')}`, 'disk,clock', (text) => {
+  const names = text.split(',').filter((name) => name !== '');
+  return names.every((name) => Object.hasOwn(FAULTS, name)) ? names : null;
+});
+
+const INCIDENTS = custom('the word none or incident indexes', '0,3', (text) =>
+  text === 'none' ? [] : /^\d{1,4}(,\d{1,4})*$/.test(text) ? text.split(',').map(Number) : null,
+);
+
+const NINE_DIGITS = /^\d{1,9}$/;
+
+// Importing these limits would load their features at every start. A test compares them with the originals.
+const CONSENSUS_MS_MAX = 300_000;
+const SIMULATED_HOSTS_MAX = 32;
+const SIMULATED_AGENTS_MAX = 100_000;
+
+const KV_BUDGET = custom('a number of tokens in digits only, or "auto"', '131072', (text) =>
+  text === 'auto' ? text : /^[1-9]\d{0,11}$/.test(text) ? Number(text) : null,
+);
+
+const WEIGHT = custom<Pair<number>>('CLIENT=N with N from 0.01 to 100', 'senior=3', (text) => {
+  const [, client, digits = ''] = /^(.+)=([\d.]+)$/.exec(text) ?? [];
+  const weight = number(0.01, 100).parse(digits);
+  return client === undefined || weight === null ? null : [client, weight];
+});
 
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
@@ -70,6 +111,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       confidence: {
         type: 'string',
         value: 'PERCENT',
+        acceptsIn: { learn: { ...number(0, 100), expected: 'a percentage from 0 to 100', example: '80' } },
         help: 'learn: your confidence; recall: minimum confidence; accept: how far you trust the offer',
       },
       scope: {
@@ -112,7 +154,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       format: {
         type: 'string',
         value: 'FORMAT',
-        choices: ['jsonl', 'markdown'],
+        accepts: oneOf(['jsonl', 'markdown'], (text) => (text === 'md' ? 'markdown' : text)),
         help: 'import, export: `jsonl` or `markdown`',
         default: "by the file's extension",
       },
@@ -123,12 +165,19 @@ export const MEMORY_AND_FLOWS: Commands = {
         value: 'CARD',
         help: 'encrypt: a replica that can read the scope; group: a member, by its card or a host name in this state directory',
       },
-      quorum: { type: 'string', value: 'N', help: 'group: how many members must agree', default: 'a majority; for pbft, 2f + 1' },
+      quorum: {
+        type: 'string',
+        value: 'N',
+        accepts: numberMatching(NINE_DIGITS, 'a number of members', '3'),
+        help: 'group: how many members must agree',
+        default: 'a majority; for pbft, 2f + 1',
+      },
       consensus: { type: 'boolean', help: 'learn: propose it to the consensus group, and wait as `agreement` does' },
       replaces: { type: 'string', value: 'ID', help: 'learn --consensus: the agreed memory that this fact replaces' },
       timeout: {
         type: 'string',
         value: 'TIME',
+        accepts: timeout(CONSENSUS_MS_MAX),
         help: 'learn --consensus, agreement: how long to wait for a quorum',
         default: '10s',
       },
@@ -182,10 +231,26 @@ export const MEMORY_AND_FLOWS: Commands = {
       ...ON_CLUSTER_FLEET,
       agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
       next: { type: 'boolean', help: "replay: use each agent's canary version" },
-      from: { type: 'string', value: 'TIME', help: 'replay: only messages completed at or after this ISO 8601 time' },
-      to: { type: 'string', value: 'TIME', help: 'replay: only messages completed before this ISO 8601 time' },
+      from: {
+        type: 'string',
+        value: 'TIME',
+        acceptsIn: { replay: LENIENT_DATE },
+        help: 'replay: only messages completed at or after this ISO 8601 time',
+      },
+      to: {
+        type: 'string',
+        value: 'TIME',
+        acceptsIn: { replay: LENIENT_DATE },
+        help: 'replay: only messages completed before this ISO 8601 time',
+      },
       seed: { type: 'string', value: 'TEXT', help: 'fuzz: random seed', default: '1' },
-      messages: { type: 'string', value: 'N', help: 'fuzz: number of messages per agent', default: '2000' },
+      messages: {
+        type: 'string',
+        value: 'N',
+        acceptsIn: { fuzz: { ...integer(1, 10_000_000, ANY_NOTATION), example: '2000' } },
+        help: 'fuzz: number of messages per agent',
+        default: '2000',
+      },
       ...YES,
     },
     examples: [
@@ -221,28 +286,95 @@ export const MEMORY_AND_FLOWS: Commands = {
     ],
     subcommands: [['mesh', 'Schedule up to a million synthetic agents against a model of latency and failures']],
     flags: {
-      seed: { type: 'string', value: 'SEED', help: 'Random seed: a number or a word', default: '1' },
-      seeds: { type: 'string', value: 'N', help: 'Number of consecutive seeds to run', default: '1, or 20 with a fleet file' },
+      // Any first argument other than `mesh` is a fleet file, to which `accepts` applies.
+      seed: {
+        type: 'string',
+        value: 'SEED',
+        accepts: COUNT,
+        acceptsIn: { [NO_SUBCOMMAND]: null, mesh: null },
+        help: 'Random seed: a number or a word',
+        default: '1',
+      },
+      seeds: {
+        type: 'string',
+        value: 'N',
+        accepts: COUNT,
+        acceptsIn: { [NO_SUBCOMMAND]: integer(1, 10_000_000, NINE_DIGITS) },
+        help: 'Number of consecutive seeds to run',
+        default: '1, or 20 with a fleet file',
+      },
       input: {
         type: 'string',
         value: 'FILE',
         help: 'With a fleet file: the inputs, one `{"type", "data"}` object per line',
         default: 'generated from the contracts',
       },
-      messages: { type: 'string', value: 'N', help: 'With a fleet file: the number of inputs to generate', default: '10' },
-      hosts: { type: 'string', value: 'N', help: 'Number of hosts', default: '3 to 8, chosen by the seed' },
-      agents: { type: 'string', value: 'N', help: 'Total number of agents', default: '300, or 30000 with mesh' },
-      operations: { type: 'string', value: 'N', help: 'mesh: number of operations to measure', default: '6' },
-      'warm-up': { type: 'string', value: 'N', help: 'mesh: operations that first train the latency estimates', default: '12' },
+      messages: {
+        type: 'string',
+        value: 'N',
+        accepts: COUNT,
+        help: 'With a fleet file: the number of inputs to generate',
+        default: '10',
+      },
+      hosts: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(2, SIMULATED_HOSTS_MAX, NINE_DIGITS),
+        showsRange: true,
+        help: 'Number of hosts',
+        default: '3 to 8, chosen by the seed',
+      },
+      agents: {
+        type: 'string',
+        value: 'N',
+        accepts: {
+          ...integer(1, SIMULATED_AGENTS_MAX, NINE_DIGITS),
+          example: '300',
+          next: 'for up to a million agents: skein simulate mesh --agents N',
+        },
+        acceptsIn: { mesh: integer(600, 1_000_000, DIGITS) },
+        showsRange: true,
+        help: 'Total number of agents',
+        default: '300, or 30000 with mesh',
+      },
+      operations: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(1, 1000, DIGITS),
+        showsRange: true,
+        help: 'mesh: number of operations to measure',
+        default: '6',
+      },
+      'warm-up': {
+        type: 'string',
+        value: 'N',
+        accepts: integer(0, 1000, DIGITS),
+        showsRange: true,
+        help: 'mesh: operations that first train the latency estimates',
+        default: '12',
+      },
       protocol: { type: 'boolean', help: 'mesh: also simulate the coordinators, the hosts and their network; much slower' },
-      storm: { type: 'string', value: 'MS', help: 'Duration of fault injection, in simulated milliseconds', default: '36000' },
+      storm: {
+        type: 'string',
+        value: 'MS',
+        accepts: { ...integer(1, 3_600_000, NINE_DIGITS), example: '36000' },
+        showsRange: true,
+        help: 'Duration of fault injection, in simulated milliseconds',
+        default: '36000',
+      },
       without: {
         type: 'string',
         value: 'CLASS,..',
         choices: Object.keys(FAULTS),
+        accepts: FAULT_CLASSES,
         help: `Fault classes to disable: ${Object.keys(FAULTS).join(', ')}`,
       },
-      only: { type: 'string', value: 'N,..', help: 'Inject only the incidents with these indexes, or `none`' },
+      only: {
+        type: 'string',
+        value: 'N,..',
+        accepts: INCIDENTS,
+        help: 'Inject only the incidents with these indexes, or `none`',
+      },
       codec: { type: 'boolean', help: 'Encode and sign messages with the real codec; otherwise one seed in a hundred does' },
       trace: { type: 'boolean', help: 'Print every event' },
     },
@@ -286,10 +418,17 @@ export const INTEGRATIONS: Commands = {
       'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. With `--fleet`, each task becomes a message of that fleet instead. Needs the package `@a2a-js/sdk`.',
     ],
     flags: {
-      listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+      listen: {
+        type: 'string',
+        value: '[HOST:]PORT',
+        accepts: LENIENT_ADDRESS,
+        help: 'Address to listen on',
+        default: '127.0.0.1, any free port',
+      },
       'public-url': {
         type: 'string',
         value: 'URL',
+        accepts: HTTP_URL,
         help: 'URL that the agent card advertises, such as that of a proxy',
         default: 'the listening address',
       },
@@ -315,12 +454,14 @@ export const INTEGRATIONS: Commands = {
       listen: {
         type: 'string',
         value: '[HOST:]PORT',
+        accepts: LENIENT_ADDRESS,
         help: 'Address to listen on; port 0 picks a free port, and host 0.0.0.0 admits other machines',
         default: '127.0.0.1:4321',
       },
       'at-once': {
         type: 'string',
         value: 'N',
+        accepts: { ...integer(1, Number.MAX_SAFE_INTEGER, ANY_NOTATION), example: '32' },
         help: 'Maximum number of concurrent requests per server; further requests are queued fairly among clients',
         default: '32',
       },
@@ -328,12 +469,15 @@ export const INTEGRATIONS: Commands = {
         type: 'string',
         multiple: true,
         value: 'TOKENS',
+        accepts: KV_BUDGET,
         help: "Admit requests only while their tokens fit into this much of a server's KV cache; `auto` asks the server. Give it once, or once for each server",
       },
       weight: {
         type: 'string',
         multiple: true,
         value: 'CLIENT=N',
+        accepts: WEIGHT,
+        needs: ['kv-budget'],
         help: 'Give a client N times the usual share of the KV cache when requests have to wait',
       },
     },

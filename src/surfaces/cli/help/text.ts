@@ -1,6 +1,6 @@
 /** Renders the command table as terminal help. */
 import { fileURLToPath } from 'node:url';
-import { COMMON, type Flag } from '../../shared/flags.ts';
+import { COMMON, type Flag, NO_SUBCOMMAND } from '../../shared/flags.ts';
 import { type Style, wrap } from '../../shared/terminal.ts';
 import type { Command, CommandGroup, Commands } from './command.ts';
 
@@ -84,8 +84,23 @@ export function flagLabel(name: string, { short, value }: Flag): string {
   return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` ${value}`}`;
 }
 
+/** The range that help states, such as `1 to 64`, or several if subcommands differ. Empty unless the flag shows its range. */
+export function rangeNotes({ showsRange, accepts, acceptsIn = {} }: Flag): string[] {
+  if (showsRange !== true) return [];
+  const ranges = [[NO_SUBCOMMAND, accepts] as const, ...Object.entries(acceptsIn)].flatMap(([subcommand, type]) =>
+    type?.range === undefined ? [] : [{ subcommand, text: type.range.join(' to ') }],
+  );
+  return ranges.map(({ subcommand, text }) =>
+    ranges.length === 1 || subcommand === NO_SUBCOMMAND ? text : `${subcommand}: ${text}`,
+  );
+}
+
 function flagHelp(flag: Flag): string {
-  const notes = [...(flag.multiple ? ['repeatable'] : []), ...(flag.default === undefined ? [] : [`default: ${flag.default}`])];
+  const notes = [
+    ...rangeNotes(flag),
+    ...(flag.multiple ? ['repeatable'] : []),
+    ...(flag.default === undefined ? [] : [`default: ${flag.default}`]),
+  ];
   return notes.length === 0 ? flag.help : `${flag.help} (${notes.join('; ')})`;
 }
 

@@ -12,7 +12,6 @@ import { eventOf, type FlowEvent } from './flow-events.ts';
 const PAGE = 2000;
 const POLL_MS = 250;
 const LAST_DEFAULT = 100;
-const LAST_MAX = 100_000;
 
 type Filter = (event: FlowEvent) => boolean;
 
@@ -30,9 +29,7 @@ export async function printLogs(
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   for (const problem of unreadable) surface.stderr.write(`${clean(problem)}\n`);
-  const last = Number(flags.text('last') ?? LAST_DEFAULT);
-  if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
-    throw failure('usage', `--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000');
+  const last = flags.number('last') ?? LAST_DEFAULT;
   const filter = unwrap(filterOf(only, agents));
   const tails = ledgers.map((ledger): Tail => ({ ...ledger, next: 0 }));
   const fleets = [...new Set(ledgers.map(({ fleet }) => fleet))];

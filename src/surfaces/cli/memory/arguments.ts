@@ -75,7 +75,6 @@ export function checkArguments(given: string, words: readonly string[], flags: P
     return usage(`skein memory learn takes --${stray} only with --consensus`, 'skein help memory');
   if (action === 'group' && flags.text('host') !== null)
     return usage('skein memory group has no flag --host', 'name the memory with --member NAME');
-  if (flags.text('user') === '') return usage('--user requires the id of an end user', 'skein memory forget --user ID');
   const subjects = [words.length > 0, flags.on('all'), flags.text('scope') !== null, flags.text('user') !== null];
   if (action === 'forget' && subjects.filter(Boolean).length > 1)
     return usage('skein memory forget takes ids, --user, --scope or --all, but only one of them', 'skein help memory');

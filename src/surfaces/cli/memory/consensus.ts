@@ -1,19 +1,11 @@
 /** `skein memory vote`, `agreement` and `learn --consensus`: the commands that connect to the other members of a consensus group. */
 import { randomUUID } from 'node:crypto';
-import {
-  type Agreement,
-  CONSENSUS_MS_MAX,
-  type MemoryAccess,
-  openMemory,
-  personAgent,
-  storedGroup,
-} from '../../../features/memory/index.ts';
+import { type Agreement, type MemoryAccess, openMemory, personAgent, storedGroup } from '../../../features/memory/index.ts';
 import { learnRequest } from '../../../operations/memory/learn.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, symbol } from '../../shared/terminal.ts';
-import { durationOf } from '../mesh/instant.ts';
 import { optionsOf } from './group.ts';
 import { readStatement } from './learn.ts';
 import { done, ID, noId } from './outcomes.ts';
@@ -39,11 +31,8 @@ export async function asMember(action: string, target: Target, context: Context)
       return usage('raft needs a JetStream cluster', 'skein memory vote --nats URL,URL,URL');
     return vote(member, group.protocol, context);
   }
-  const text = flags.text('timeout');
-  const timeoutMs = text === null ? undefined : durationOf(text);
-  if (timeoutMs === null || (timeoutMs ?? 0) > CONSENSUS_MS_MAX)
-    return usage(`--timeout ${text} is not a duration from 1ms to ${CONSENSUS_MS_MAX / 60_000}m`, '--timeout 30s');
-  const wait = timeoutMs === undefined ? {} : { timeoutMs: Math.round(timeoutMs) };
+  const timeoutMs = flags.number('timeout');
+  const wait = timeoutMs === null ? {} : { timeoutMs };
   const id = action === 'agreement' ? (words[0] ?? '') : flags.text('replaces');
   if (id !== null && !ID.test(id)) return noId(id);
   const report = async (opened: MemoryAccess, proposal: string): Promise<Outcome<ExitCode>> =>

@@ -35,9 +35,8 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
     return usage(`"${wrong.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
   const repeated = given.find((each, i) => given.indexOf(each) !== i);
   if (repeated !== undefined) return usage(`the member "${repeated.slice(0, 60)}" is listed twice`, EXAMPLE);
-  const text = flags.text('quorum');
-  if (text !== null && !/^\d{1,9}$/.test(text)) return usage(`--quorum ${text} is not a number of members`, '--quorum 3');
-  const problem = groupProblem(protocol, given.length, text === null ? undefined : Number(text));
+  const wanted = flags.number('quorum');
+  const problem = groupProblem(protocol, given.length, wanted ?? undefined);
   if (problem !== null) return usage(problem, 'skein help memory');
 
   const existing = memoryTargets(home);
@@ -56,7 +55,7 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
   }
   if (local.length === 0)
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
-  const consensus = { protocol, members, ...(text === null ? {} : { quorum: Number(text) }) };
+  const consensus = { protocol, members, ...(wanted === null ? {} : { quorum: wanted }) };
   for (const target of local) await (await openMemory({ ...optionsOf(target), consensus, brief: true })).close();
   /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;

@@ -1,6 +1,5 @@
 /** `skein memory learn`: stores one memory. */
 import { learnIn, type Statement } from '../../../operations/memory/learn.ts';
-import { failure } from '../../../platform/problem.ts';
 import { learnedDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -16,9 +15,6 @@ export async function learn(target: Target, words: readonly string[], flags: Par
 }
 
 export function readStatement(words: readonly string[], flags: Parsed): Statement {
-  const given = flags.text('confidence');
-  const confidence = given === null ? undefined : Number(given);
-  if (confidence !== undefined && !(confidence >= 0 && confidence <= 100))
-    throw failure('usage', `--confidence ${given} is not a percentage from 0 to 100`, '--confidence 80');
+  const confidence = flags.number('confidence') ?? undefined;
   return { text: words.join(' '), fact: flags.text('fact') ?? undefined, confidence, tags: flags.all('tag') };
 }

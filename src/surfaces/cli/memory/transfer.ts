@@ -22,10 +22,7 @@ export interface Transfer {
 }
 
 export async function transfer(action: string, opened: MemoryAccess, given: Transfer): Promise<Outcome<ExitCode>> {
-  const named = given.flags.text('format');
-  const format = named === 'md' ? 'markdown' : named;
-  if (format !== null && format !== 'jsonl' && format !== 'markdown')
-    return usage(`--format ${named} is not jsonl or markdown`, '--format jsonl');
+  const format = given.flags.value<'jsonl' | 'markdown'>('format');
   try {
     return await (action === 'import' ? importFiles : exportFile)(opened, given, format === null ? {} : { format });
   } catch (error) {

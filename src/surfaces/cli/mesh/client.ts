@@ -1,7 +1,6 @@
 /** What verbs for a live mesh share: the request over its control socket, and its sentences on a terminal. */
 import {
   callMesh,
-  MESH_STRATEGIES,
   MESH_SYNTHETIC,
   type DeskAnswer,
   type DeskRequest,
@@ -12,12 +11,10 @@ import { targetWord } from '../../../operations/mesh-targets.ts';
 import { meshPlace, type Problem } from '../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { meshDocument } from '../../shared/documents.ts';
+import type { Quorum, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { instantOf } from './instant.ts';
-import { QUORUM_WANTED, quorumOf } from './member-flags.ts';
 import { meshFrame, meshNews } from './view.ts';
 import { refusalToLoosen } from '../confirmation.ts';
-import { hint } from '../../shared/nearest.ts';
 import { Painter } from '../run/progress.ts';
 import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
@@ -39,45 +36,27 @@ export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface
 
 /** What `broadcast`, `ask` and `delegate` share: who is meant, when, and how urgent it is. */
 export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const wrong = (name: string, wants: string): Error =>
-    failure('usage', `invalid --${name} "${flags.text(name)}": expected ${wants}`, `skein help ${request.verb}`);
-  const number = (name: string): number | null => (flags.text(name) === null ? null : Number(flags.text(name)));
-  const [sample, minutes, priority] = [number('sample'), number('minutes'), flags.text('priority')];
-  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) throw wrong('sample', 'a positive number of agents');
-  if (minutes !== null && !(minutes > 0)) throw wrong('minutes', 'a positive number of minutes');
-  if (priority !== null && !/^[0-3]$/.test(priority))
-    throw wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
-  const quorum = flags.text('quorum') === null ? null : quorumOf(flags.text('quorum')!);
-  if (quorum === null && flags.text('quorum') !== null) throw wrong('quorum', QUORUM_WANTED);
+  const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
-  const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
-  if (at === null && flags.text('at') !== null) throw wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
-  const known: readonly string[] = MESH_STRATEGIES[request.verb] ?? [];
-  const stages = flags
-    .text('stages')
-    ?.split(',')
-    .map((each) => each.trim());
-  const strategy = flags.text('strategy')?.replaceAll('_', '-') ?? (stages === undefined ? undefined : 'pipeline');
-  if (strategy !== undefined && !known.includes(strategy))
-    throw wrong('strategy', `one of ${known.join(', ')}${hint(strategy, known)}`);
+  const [quorum, at] = [flags.value<Quorum>('quorum'), flags.value<TargetTime>('at')?.(surface.now()) ?? null];
+  const stages = flags.value<string[]>('stages') ?? undefined;
+  const strategy = flags.value<DeskRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
   if (stages !== undefined && strategy !== 'pipeline')
     throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
-  if (stages?.includes('') === true) throw wrong('stages', 'a list of capabilities such as database,reasoning');
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
     throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
-  if (flags.on('hedge') && at !== null) throw failure('usage', '--hedge excludes --at', 'skein help ask');
   const asked: DeskRequest = {
     ...request,
     text: flags.words.join(' '),
     ...(target === undefined ? {} : { target }),
     ...(capability === null ? {} : { capability }),
     ...(sample === null ? {} : { sample }),
-    ...(strategy === undefined ? {} : { strategy: strategy as DeskRequest['strategy'] & {} }),
+    ...(strategy === undefined ? {} : { strategy }),
     ...(stages === undefined ? {} : { stages }),
     ...(minutes === null ? {} : { minutes }),
     ...(quorum === null ? {} : { quorum }),
     ...(flags.on('hedge') ? { hedge: true } : {}),
-    ...(priority === null ? {} : { priority: Number(priority) as 0 | 1 | 2 | 3 }),
+    ...(priority === null ? {} : { priority }),
     ...(at === null ? {} : { at }),
     ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),
   };

@@ -5,7 +5,7 @@ import type { ActResult, FleetConnection } from '../../../features/fleet/index.t
 import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../platform/gather-types.ts';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
-import type { Outcome, Problem } from '../../../platform/index.ts';
+import type { Problem } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -91,7 +91,7 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
 /** Reads the arguments, finds the fleet and the contract, and turns Ctrl-C into the call's signal. */
 async function withCall<Options>(
   command: 'act' | 'gather',
-  options: Outcome<Options>,
+  options: Options,
   flags: Parsed,
   surface: Surface,
   run: (call: Call<Options>) => Promise<ExitCode | Problem>,
@@ -100,7 +100,6 @@ async function withCall<Options>(
   const [, word, text = '{}', extra] = flags.words;
   if (word === undefined || extra !== undefined)
     throw stop(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
-  if (!options.ok) throw stop(options.problem);
   const data = await jsonArgument(text);
   if (!data.ok) throw stop(data.problem);
   return withFleet('mesh', flags, surface, async (connection, json) => {
@@ -117,7 +116,7 @@ async function withCall<Options>(
       connection,
       type: type.value,
       data: data.value,
-      options: { ...options.value, ...approval, signal },
+      options: { ...options, ...approval, signal },
       json,
     }).finally(forget);
   });

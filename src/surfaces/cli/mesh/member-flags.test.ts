@@ -3,18 +3,13 @@ import { parseFlags } from '../../shared/flags.ts';
 import { styleFor } from '../../shared/terminal.ts';
 import { MESH } from '../help/mesh.ts';
 import { meshLines } from './client.ts';
-import { actOptions, checkFlags, gatherOptions, quorumOf } from './member-flags.ts';
+import { actOptions, checkFlags, gatherOptions } from './member-flags.ts';
 
 const flagsOf = (line) => parseFlags('mesh', line.split(' '), MESH.mesh.flags, 9).value;
 
-test('a quorum is a share or a count', () => {
-  expect(['7%', '0.95', '100%', '1.0', '1', '12'].map(quorumOf)).toEqual([0.07, 0.95, 1, 1, { count: 1 }, { count: 12 }]);
-  expect(['0', '0%', '101%', '1.5', '-1', 'most', '1e2'].map(quorumOf)).toEqual(Array(7).fill(null));
-});
-
 test('the flags of act become its options', () => {
   const flags = flagsOf('--at +30s --quorum 90% --window 20 --timeout 2m --margin 1s --key k --member a --label zone=eu=1');
-  expect(actOptions(flags, 1_000).value).toEqual({
+  expect(actOptions(flags, 1_000)).toEqual({
     at: 31_000,
     quorum: 0.9,
     windowMs: 20,
@@ -26,13 +21,8 @@ test('the flags of act become its options', () => {
   });
 });
 
-test.each(['--quorum 3', '--timeout 30', '--timeout 0s', '--at soon', '--label eu', '--label a=1 --label a=2'])(
-  'act refuses %s',
-  (line) => expect(actOptions(flagsOf(line), 0).problem.what).toContain(`invalid ${line.split(' ')[0]}`),
-);
-
 test('a gather agrees on an own field of the answer', () => {
-  const { agreeOn, hedge } = gatherOptions(flagsOf('--agree-on constructor --hedge')).value;
+  const { agreeOn, hedge } = gatherOptions(flagsOf('--agree-on constructor --hedge'));
   expect([agreeOn({ constructor: 1 }), agreeOn({}), agreeOn(null), hedge]).toEqual([1, undefined, undefined, true]);
 });
 

@@ -2,12 +2,12 @@
 import { clientOf } from '../../../../features/fleet/client.ts';
 import type { FlagStatus } from '../../../../features/fleet/index.ts';
 import { failure } from '../../../../platform/problem.ts';
+import { DECIMAL } from '../../../shared/flag-types.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { withFleet } from '../running-fleet.ts';
 
-const NUMBER = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const BOOLEANS = new Map(Object.entries({ true: true, on: true, yes: true, false: false, off: false, no: false }));
 const FORMS = new Map([
   ['list', { words: [], options: [] }],
@@ -17,15 +17,15 @@ const FORMS = new Map([
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action = 'list', name = '', word = ''] = flags.words;
-  const [percent, reason] = [flags.text('percent')?.replace(/%$/, '') ?? '100', flags.text('reason') ?? ''];
-  const mistake = findMistake(action, flags, percent);
+  const [percent, reason] = [flags.number('percent') ?? 100, flags.text('reason') ?? ''];
+  const mistake = findMistake(action, flags);
   if (mistake !== null) throw failure('usage', mistake, 'skein help flags');
   return withFleet('flags', flags, surface, async (connection, json) => {
     const client = clientOf(connection);
     if (action === 'reset') await client.resetFlag(name, { reason });
     if (action === 'set') {
       const flag = (await client.flags()).find((one) => one.name === name);
-      await client.setFlag(name, valueOf(word, typeof flag?.default), { percent: Number(percent), reason });
+      await client.setFlag(name, valueOf(word, typeof flag?.default), { percent, reason });
     }
     const shown = (await client.flags()).filter((flag) => action === 'list' || flag.name === name);
     emit(surface, json, { schema: 'skein.flags.v1', fleet: client.name, flags: shown }, () =>
@@ -37,20 +37,18 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-function findMistake(action: string, flags: Parsed, percent: string): string | null {
+function findMistake(action: string, flags: Parsed): string | null {
   const form = FORMS.get(action);
   if (form === undefined) return `skein flags has no subcommand "${action}": use list, set or reset`;
   if (flags.words.slice(1).length !== form.words.length) return `expected: ${['skein flags', action, ...form.words].join(' ')}`;
   const misplaced = ['percent', 'reason'].find((one) => flags.text(one) !== null && !form.options.includes(one));
-  if (misplaced !== undefined) return `--${misplaced} does not apply to skein flags ${action}`;
-  const isPercent = NUMBER.test(percent) && Number(percent) >= 0 && Number(percent) <= 100;
-  return isPercent ? null : `--percent must be a number from 0 to 100, got "${percent}"`;
+  return misplaced === undefined ? null : `--${misplaced} does not apply to skein flags ${action}`;
 }
 
 /** A word that is not of the flag's type stays text, which the fleet refuses with the flag's own rule. */
 function valueOf(word: string, type: string): FlagStatus['default'] {
   if (type === 'boolean') return BOOLEANS.get(word.toLowerCase()) ?? word;
-  return type === 'number' && NUMBER.test(word) ? Number(word) : word;
+  return type === 'number' && DECIMAL.test(word) ? Number(word) : word;
 }
 
 function describe({ name, default: standard, description, setting, ignored }: FlagStatus): string[] {

@@ -13,10 +13,9 @@ import { clusterSettings } from '../../deployment.ts';
 import { filterFrom } from '../filter-flags.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [[q], filter, limit] = [flags.words, filterFrom(flags), flags.text('limit') ?? '50'];
-  if (!/^[1-9]\d{0,5}$/.test(limit)) throw failure('usage', `--limit must be 1 to 999999, not "${limit}"`, 'skein help messages');
+  const [[q], filter, limit] = [flags.words, filterFrom(flags), flags.number('limit') ?? 50];
   if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
-  const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, Number(limit));
+  const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);
   const [{ items, next }, notes] = [page, page.notes.map(hideLogins)];
   const messages = Array.from(items, (one) => ({ ...one, at: iso(one.at) }));
   return {

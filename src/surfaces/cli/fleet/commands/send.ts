@@ -14,13 +14,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [word, text = '{}'] = flags.words;
   const options = sendOptions(flags);
   const [waits, streams] = [flags.on('wait'), flags.on('stream')];
-  if (flags.on('queue') && (waits || streams))
-    unwrap(
-      usage(
-        `--queue does not wait for the fleet, so it cannot be combined with --${waits ? 'wait' : 'stream'}`,
-        'skein help send',
-      ),
-    );
   const data = unwrap(word === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text));
   return withFleet('send', flags, surface, async (connection, json, queueing) => {
     const { name: fleet, accepts } = connection.fleet;

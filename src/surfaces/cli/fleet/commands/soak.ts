@@ -3,9 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { formatDuration, shellWord } from '../../../../core/kernel/index.ts';
-import type { Outcome } from '../../../../platform/index.ts';
 import { unwrap } from '../../../../platform/problem.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import type { Parsed } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 import { applyEnvFiles } from '../env-file.ts';
@@ -15,16 +14,11 @@ import { MINIMUM, type Sample } from '../soak/growth.ts';
 import { runSoak, type SoakRun } from '../soak/run.ts';
 import { amountOf, type Verdict, verdictOf } from '../soak/verdict.ts';
 
-const NUMBERS = {
-  minutes: { standard: 10, min: 0.01, max: 20_160, kind: 'a number' },
-  rate: { standard: 10, min: 0.001, max: 100_000, kind: 'a number' },
-  kills: { standard: 0, min: 0, max: 10_000, kind: 'an integer' },
-} as const;
 const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
 const PROGRESS_SECONDS = 10;
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
-  const { minutes, rate, kills } = unwrap(readNumbers(flags));
+  const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
   const { cwd } = surface;
   // Read here and not by the fleet's process, from whose environment the address of the user's cluster is removed.
   unwrap(applyEnvFiles(flags.all('env-file'), cwd));
@@ -71,17 +65,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     stopListening();
     if (!isKept) rmSync(home, { recursive: true, force: true, maxRetries: 5 });
   }
-}
-
-function readNumbers(flags: Parsed): Outcome<Record<keyof typeof NUMBERS, number>> {
-  const numbers: Record<string, number> = {};
-  for (const [name, { standard, min, max, kind }] of Object.entries(NUMBERS)) {
-    const text = flags.text(name) ?? String(standard);
-    numbers[name] = Number(text);
-    if (!(kind === 'an integer' ? /^\d+$/ : /^\d*\.?\d+$/).test(text) || Number(text) < min || Number(text) > max)
-      return usage(`--${name} must be ${kind} from ${min} to ${max}, got "${text}"`, 'skein help soak');
-  }
-  return { ok: true, value: numbers };
 }
 
 function progressOf({ seconds, inputs, heapBytes, handles, backlog, latencyMsP95, deadLetters }: Sample): string {

@@ -6,12 +6,14 @@ import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const misuse = (what: string): Error => failure('usage', what, 'skein help subscribe');
   const [name, ...words] = flags.words;
-  const from = flags.text('from') as 'earliest' | 'latest' | null;
-  if (name === undefined) throw misuse('skein subscribe needs a name for the subscription, under which its cursor is stored');
-  if (from !== null && from !== 'earliest' && from !== 'latest')
-    throw misuse(`--from is earliest or latest, not "${flags.text('from')}"`);
+  const from = flags.value<'earliest' | 'latest'>('from');
+  if (name === undefined)
+    throw failure(
+      'usage',
+      'skein subscribe needs a name for the subscription, under which its cursor is stored',
+      'skein help subscribe',
+    );
   return withFleet('subscribe', flags, surface, async (connection) => {
     const { name: fleet, outputs } = connection.fleet;
     const types: string[] = [];

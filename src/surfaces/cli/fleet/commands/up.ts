@@ -15,7 +15,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   // Before the settings, which SKEIN_STORE and others may come from.
   const applied = applyEnvFiles(envFiles, surface.cwd);
   if (!applied.ok) return refused(applied.problem);
-  const settings = serviceSettings('up', flags, surface);
+  const settings = serviceSettings(flags, surface);
   if (!settings.ok) return refused(settings.problem);
   const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
   const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd, envFiles);

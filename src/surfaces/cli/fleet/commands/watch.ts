@@ -13,7 +13,7 @@ import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
 const ROUTINE = new Set(['completed', 'waiting', 'cancelled', 'output']);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const settings = unwrap(serviceSettings('watch', flags, surface));
+  const settings = unwrap(serviceSettings(flags, surface));
   const directories = flags.words.length === 0 ? ['.'] : flags.words;
   if (settings.address !== null && directories.length > 1)
     throw failure('usage', '--listen serves one repository', 'run skein console in each repository instead');

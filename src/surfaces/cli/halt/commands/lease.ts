@@ -65,9 +65,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
       ],
     };
   }
-  const bound = flags.text('clock-bound');
-  const clockBoundMs = bound === null ? Infinity : Number(bound);
-  if (!(clockBoundMs >= 0)) throw wrong(`--clock-bound must be a number of milliseconds, not ${bound}`);
+  const clockBoundMs = flags.number('clock-bound') ?? Infinity;
   const leases = nats === null ? null : await overNats(home, nats, 'follow', surface);
   const place = leases ?? sourceOf(where, surface);
   const stop = new AbortController();

@@ -26,13 +26,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
-  const [needs, key] = [flags.text('needs') ?? '1', keyOf(flags, surface)];
+  const key = keyOf(flags, surface);
   if (what === 'set' && signers.length === 0)
     throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
-  if (what === 'set' && !/^[1-9]\d?$/.test(needs))
-    throw failure('usage', `--needs must be a number from 1 to 99, not "${needs}"`, SET);
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
-    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: Number(needs) }, key),
+    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });

@@ -14,10 +14,11 @@ import { targetWord } from '../../../../operations/mesh-targets.ts';
 import { meshPlace } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
-import { portOf, settingsOf } from '../../config/config.ts';
+import { settingsOf } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, membersInstead, once, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
+import { AGENTS_MAX } from '../../help/mesh-flags.ts';
 import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';
 import { saySentence } from '../sentence.ts';
@@ -50,7 +51,6 @@ const ACTIONS = [
   'act',
   'gather',
 ];
-const AGENTS_MAX = 1_000_000;
 const GONE_LOOK_MS = 100;
 const GONE_LOOKS_MAX = 600; // one that is still starting is up first
 
@@ -84,13 +84,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
     case 'conflicts': {
-      const [type, hours, before] = [flags.text('type'), flags.text('hours'), flags.text('before')];
-      if (hours !== null && !(Number(hours) > 0))
-        throw failure('usage', `invalid --hours "${hours}": expected a positive number`, 'skein mesh conflicts --hours 24');
+      const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
       const asked = {
         ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
-        ...(hours === null ? {} : { hours: Number(hours) }),
+        ...(hours === null ? {} : { hours }),
         ...(before === null ? {} : { before }),
       };
       return askMesh({ verb: 'conflicts', open: flags.on('open'), ...asked }, flags, surface);
@@ -112,9 +110,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
         throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
-      const agentClass = (flags.text('class') ?? 'A').toUpperCase();
-      if (!/^[A-F]$/.test(agentClass))
-        throw failure('usage', `invalid --class "${flags.text('class')}": expected A to F`, 'skein mesh add 1000 --class C');
+      const agentClass = flags.value<string>('class') ?? 'A';
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
     }
     case 'exclude':
@@ -212,17 +208,7 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = meshPlace(surface.cwd);
-  const agents = Number(flags.text('agents') ?? 30_000);
-  if (!Number.isInteger(agents) || agents < 60 || agents > AGENTS_MAX)
-    throw failure(
-      'usage',
-      `invalid --agents "${flags.text('agents')}": expected 60 to ${AGENTS_MAX}`,
-      'skein mesh up --agents 30000',
-    );
-  const hosts = Number(flags.text('hosts') ?? 2);
-  if (!Number.isInteger(hosts) || hosts < 1 || hosts > 64)
-    throw failure('usage', `invalid --hosts "${flags.text('hosts')}": expected 1 to 64`, 'skein mesh up --hosts 2');
-  const port = unwrap(portOf(flags));
+  const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(
     programsFor(flags.all('agent'), flags.all('pass-env'), {

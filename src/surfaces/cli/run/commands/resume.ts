@@ -2,7 +2,7 @@
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
-import { portOf, settingsOf } from '../../config/config.ts';
+import { settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../../halt/halting.ts';
 import { raisedText, refusalToLoosen } from '../../confirmation.ts';
@@ -24,7 +24,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const file = unwrap(await skeinFile(fleet.repository));
   const day = file.limits?.['cost-day'];
   const settings = unwrap(settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));
-  const port = unwrap(portOf(flags));
   const run = await chosenRun(fleet, flags.words[0]);
   if (!run.ok) {
     // Without a run, the user probably means a halt.
@@ -61,7 +60,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   }
   const live = unwrap(
     await fleet.resume(run.value, changed, {
-      listen: port,
+      listen: flags.number('listen'),
       key: keyOf(flags, surface),
       machines: flags.all('on'),
     }),

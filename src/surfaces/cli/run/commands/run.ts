@@ -1,7 +1,6 @@
 /** `skein run`: prepares, says what it may cost, starts, stays until the end. */
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
-import { portOf } from '../../config/config.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareFrom } from '../request.ts';
@@ -15,13 +14,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const ready = await prepareFrom(flags, surface);
   if (!ready.ok) return failAlone(flags, ready.problem, surface, json);
   const { fleet, prepared, settings } = ready.value;
-  const port = unwrap(portOf(flags));
   const nobody = noAgent(prepared, flags);
   if (nobody !== null) return failRehearsed(ready.value, nobody, surface, json);
 
   const watch = watchOn(surface);
   watch.plan(prepared);
-  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: port }));
+  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen') }));
   const { agentsFound, notes } = prepared;
   return superviseRun(live, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }

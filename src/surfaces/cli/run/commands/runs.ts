@@ -73,14 +73,7 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
 }
 
 async function prune(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
-  const whole = (name: string, fallback: number): number => {
-    const text = flags.text(name);
-    return text === null ? fallback : /^\d{1,6}$/.test(text) ? Number(text) : Number.NaN;
-  };
-  const keep = whole('keep', KEEP_RUNS);
-  const days = whole('days', KEEP_DAYS);
-  if (Number.isNaN(keep) || Number.isNaN(days))
-    throw failure('usage', '--keep and --days take whole numbers', `skein runs prune --keep ${KEEP_RUNS} --days ${KEEP_DAYS}`);
+  const [keep, days] = [flags.number('keep') ?? KEEP_RUNS, flags.number('days') ?? KEEP_DAYS];
   const dryRun = flags.on('dry-run');
   const removed = await fleet.prune({ keep, days, dryRun });
   const word = dryRun ? 'would be removed' : 'removed';

@@ -1,0 +1,179 @@
+/**
+ * The types that the command table declares for flag values, and with which `parseFlags` validates and converts them.
+ * Commands were released with slightly different notations for the same kind of value, and each type keeps its own.
+ */
+
+export interface FlagType<T = unknown> {
+  /** Completes the sentence "expected ..." of an error. */
+  readonly expected: string;
+  /** A valid value, which errors show. */
+  readonly example: string;
+  /** Inclusive bounds of a number. */
+  readonly range?: readonly [min: number, max: number];
+  /** The canonical spellings of all valid values. */
+  readonly choices?: readonly string[];
+  /** The next step after an invalid value. Default: the command's help. */
+  readonly next?: string;
+  /** Returns null if the text is invalid. */
+  parse(text: string): T | null;
+  /** For a repeatable flag: the part of a valid value that may occur only once. */
+  uniqueKey?(text: string): string;
+}
+
+/** Admits every notation that `Number` reads, such as `1e3`, `0x10` and `.5`. */
+export const ANY_NOTATION = /^/;
+/** Admits leading zeros. */
+export const DIGITS = /^\d+$/;
+const NO_LEADING_ZEROS = /^(?:0|[1-9]\d*)$/;
+/** A decimal number with an optional sign and exponent. */
+export const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export function number(min: number, max: number, notation: RegExp = ANY_NOTATION): FlagType<number> {
+  return {
+    expected: `a number ${formatRange(min, max)}`,
+    example: String(min),
+    range: [min, max],
+    parse: (text) => (notation.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : null),
+  };
+}
+
+export function integer(min: number, max: number, notation: RegExp = NO_LEADING_ZEROS): FlagType<number> {
+  return {
+    ...restrict(number(min, max, notation), Number.isInteger),
+    expected: `an integer ${formatRange(min, max)}`,
+  };
+}
+
+function formatRange(min: number, max: number): string {
+  return max >= Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+}
+
+/** `normalize` maps other accepted spellings to one of the choices. */
+export function oneOf(choices: readonly string[], normalize = (text: string): string => text): FlagType<string> {
+  return {
+    expected: `one of ${choices.join(', ')}`,
+    example: choices[0]!,
+    choices,
+    parse: (text) => (choices.includes(normalize(text)) ? normalize(text) : null),
+  };
+}
+
+/** A type with its own parser, which returns null for an invalid text. */
+export function custom<T>(expected: string, example: string, parse: (text: string) => T | null): FlagType<T> {
+  return { expected, example, parse };
+}
+
+/** A number whose limits are given by its notation alone. */
+export function numberMatching(notation: RegExp, expected: string, example: string): FlagType<number> {
+  return custom(expected, example, (text) => (notation.test(text) ? Number(text) : null));
+}
+
+function restrict<T>(type: FlagType<T>, isValid: (value: T) => boolean): FlagType<T> {
+  return {
+    ...type,
+    parse(text) {
+      const value = type.parse(text);
+      return value !== null && isValid(value) ? value : null;
+    },
+  };
+}
+
+export const COUNT = integer(1, 999_999);
+
+export const POSITIVE_NUMBER = custom('a positive number', '5', (text) => (Number(text) > 0 ? Number(text) : null));
+
+export const PORT: FlagType<number> = { ...integer(0, 65_535, /^\d{1,5}$/), expected: 'a port from 0 to 65535', example: '9464' };
+
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+export const LOOPBACK = '127.0.0.1';
+
+/** `[HOST:]PORT`, with an IPv6 host in brackets. Without a host, only this machine can connect. */
+export const ADDRESS = address(/^(?:(?:\[(?<bracketed>[^\]]+)\]|(?<host>[^:]+)):)?(?<port>\d+)$/);
+
+/** Like `ADDRESS`, but the brackets of an IPv6 host are optional. */
+export const LENIENT_ADDRESS = address(/^(?:\[?(?<host>[^[\]]+)\]?:)?(?<port>\d+)$/);
+
+function address(notation: RegExp): FlagType<Address> {
+  return custom('PORT or HOST:PORT with a port from 0 to 65535', `${LOOPBACK}:4100`, (text) => {
+    const { bracketed, host, port: digits = '' } = notation.exec(text)?.groups ?? {};
+    const port = PORT.parse(digits);
+    return port === null ? null : { host: bracketed ?? host ?? LOOPBACK, port };
+  });
+}
+
+export const HTTP_URL = custom('an http or https URL', 'https://skein.example.com', (text) =>
+  /^https?:$/.test(URL.parse(text)?.protocol ?? '') ? text : null,
+);
+
+/** In milliseconds, rounded up. */
+function duration(units: readonly string[]): FlagType<number> {
+  return custom(`a duration in ${units.join(', ').replace(/, (\w+)$/, ' or $1')}`, '30s', (text) => {
+    const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([a-z]+)$/.exec(text) ?? [];
+    return units.includes(unit) ? Math.ceil(Number(amount) * UNIT_MS[unit]!) : null;
+  });
+}
+
+/** In milliseconds; may be zero. */
+export const DELAY = duration(Object.keys(UNIT_MS));
+
+/** In milliseconds; never zero. */
+export function timeout(msMax = Infinity): FlagType<number> {
+  const type = restrict(duration(['ms', 's', 'm']), (ms) => ms > 0 && ms <= msMax);
+  return { ...type, expected: `${type.expected}, ${msMax === Infinity ? 'above zero' : `from 1ms to ${msMax / 60_000}m`}` };
+}
+
+/** In milliseconds since the epoch. */
+export const DATE = custom('an ISO 8601 time with a zone', '2030-01-31T09:00Z', (text) => {
+  const day = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
+  const time = Date.parse(text);
+  // `Date` would take 30 February for a day in March.
+  return day !== undefined && !Number.isNaN(time) && new Date(day).toJSON().startsWith(day) ? time : null;
+});
+
+/** Like `DATE`, but the time and the zone are optional. */
+export const LENIENT_DATE = custom('an ISO 8601 time', '2026-01-31T12:00Z', (text) =>
+  /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)) ? Date.parse(text) : null,
+);
+
+/** Maps the current time to the time that was meant, both in milliseconds since the epoch. */
+export type TargetTime = (now: number) => number;
+
+/** A local time of today, which may be in the past, or an offset from now, by default in seconds. */
+export const TARGET_TIME = custom<TargetTime>('a time of today (14:30, 14:30:05) or an offset from now', '+30s', (text) => {
+  const [, amount, unit = 's'] = /^\+(\d+(?:\.\d+)?)(ms|s|m)?$/.exec(text) ?? [];
+  if (amount !== undefined) return (now) => Math.round(now + Number(amount) * UNIT_MS[unit]!);
+  const [, hours, minutes, seconds = '0'] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
+  return hours === undefined ? null : (now) => new Date(now).setHours(Number(hours), Number(minutes), Number(seconds), 0);
+});
+
+/** A fraction above 0 and at most 1. */
+export const SHARE = custom('a percentage, or a fraction with a decimal point', '95%', (text) => {
+  // Dividing by 100 would give 0.07000000000000001 for 7 %, which rounds up to one member more.
+  const share = /^\d+(\.\d+)?%$/.test(text) ? Number(`${text.slice(0, -1)}e-2`) : /^\d*\.\d+$/.test(text) ? Number(text) : 0;
+  return share > 0 && share <= 1 ? share : null;
+});
+
+export type Quorum = number | { readonly count: number };
+
+export const QUORUM = custom<Quorum>('a whole number, a fraction or a percentage', '95%', (text) =>
+  /^[1-9]\d{0,8}$/.test(text) ? { count: Number(text) } : SHARE.parse(text),
+);
+
+export type Pair<T = string> = readonly [name: string, value: T];
+
+/** `NAME=VALUE` with a value that may be empty. Each name may occur once. */
+export const ATTRIBUTE: FlagType<Pair> = {
+  ...custom<Pair>('NAME=VALUE', 'region=eu', (text) => {
+    const [, name, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+    return name === undefined ? null : [name, value];
+  }),
+  uniqueKey: (text) => text.slice(0, text.indexOf('=')),
+};
+
+export const LABEL = restrict(ATTRIBUTE, ([, value]) => value !== '');
