@@ -5,10 +5,13 @@
 const TUNABLES = 'glibc.malloc.arena_max=2:glibc.malloc.mmap_threshold=65536:glibc.malloc.trim_threshold=131072';
 const YOUNG_GENERATION = '--max-semi-space-size=4';
 
-/** Returns in the restarted process, or where a restart is not possible or the user has tuned the allocator. */
+/**
+ * Replaces this process. Returns without doing so if it has already been restarted, if a restart is not possible, or if the user
+ * has tuned the allocator.
+ */
 export function restartWithSmallAllocator(): void {
   const { env, execPath, execArgv, argv } = process;
-  if (env['GLIBC_TUNABLES'] === TUNABLES) return void delete env['GLIBC_TUNABLES']; // not for git and the agents
+  if (env['GLIBC_TUNABLES'] === TUNABLES) return void delete env['GLIBC_TUNABLES']; // git and the agents must not inherit it
   if (process.platform !== 'linux' || Object.keys(env).some((name) => /^(?:GLIBC_TUNABLES|MALLOC_)/.test(name))) return;
   // A restart closes every descriptor but the standard streams, such as a process manager's channel or a file given as <(...).
   if (process.connected || [...argv, ...Object.values(env)].some((text) => /\/(?:dev|proc\/self)\/fd\//.test(text!))) return;

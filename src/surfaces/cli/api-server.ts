@@ -16,7 +16,7 @@ export async function startApiServer(
 ): Promise<Outcome<ApiServer>> {
   const { home, host } = options;
   const cluster = clusterSettings(flags, surface);
-  // The runs and the mesh are those beside a `.skein` that was named.
+  // If `--home` names a `.skein` directory, runs and the mesh are looked up in its parent. Any other `--home` has no runs.
   const hasRuns = flags.text('home') === null || basename(home) === '.skein';
   const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;
   const pathOf = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));

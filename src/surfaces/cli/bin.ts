@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// The first file that runs, on whatever Node there is: it must parse on an old one, so it imports nothing and uses nothing new.
+// The entry point of `skein`. It checks the Node version and the platform, then loads the CLI. An old Node must be able to parse
+// it, so it has no static imports and no recent syntax.
 const found = process.versions.node.split('.').map(Number);
 if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
   process.stderr.write(
@@ -10,8 +11,8 @@ if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
   process.stderr.write('skein runs on Linux and macOS; on Windows run it inside WSL2: https://learn.microsoft.com/windows/wsl\n');
   process.exitCode = 4;
 } else {
-  // Node 22 calls its SQLite experimental in the middle of a person's output, Node 24 what serves the console from its sources; every other
-  // warning is still shown.
+  // Suppresses two experimental-feature warnings that would interrupt the output: SQLite on Node 22, and on Node 24 the type
+  // stripping that serves the console from source. Other warnings are still shown.
   const warn = process.emitWarning.bind(process) as (...said: unknown[]) => void;
   process.emitWarning = (...said: unknown[]): void => {
     if (!/^(SQLite|stripTypeScriptTypes) is an experimental feature/.test(String(said[0]))) warn(...said);

@@ -22,7 +22,7 @@ export const GROUPS: readonly CommandGroup[] = [
 
 export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands }) => Object.entries(commands)));
 
-/** The current names of renamed commands. */
+/** Maps the old name of a renamed command to its current name. */
 export const DEPRECATED_NAMES: ReadonlyMap<string, string> = new Map([['fleet', 'shards']]);
 
 /** What `skein --help` shows; it must fit on a screen of 24 lines. */
@@ -32,7 +32,7 @@ export const EVERYDAY: readonly { readonly title: string; readonly names: readon
   { title: 'For both', names: ['status', 'explain', 'console', 'halt', 'resume', 'doctor'] },
 ];
 
-/** Commands that people expect from other tools, and what does the job here. */
+/** Maps commands that users expect from other tools to Skein's equivalent, for "did you mean" hints. */
 export const SUGGESTIONS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     stop: 'halt',

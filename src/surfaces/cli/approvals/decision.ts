@@ -1,4 +1,4 @@
-/** `skein approve` and `skein reject` for the messages of a fleet. */
+/** `skein approve` and `skein reject` for fleet messages that a policy holds for approval. */
 import { resolve } from 'node:path';
 import { decideApprovals } from '../../../operations/approvals.ts';
 import type { StoredApprovals } from '../../../operations/index.ts';
@@ -8,7 +8,7 @@ import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { homeWords } from './listing.ts';
 
-/** Exits 0 when every decision is durable. */
+/** Records the decision on the selected messages. The command exits with 0 once every decision is durable. */
 export async function decideMessages(
   decision: 'approve' | 'reject',
   waiting: StoredApprovals,
@@ -19,7 +19,7 @@ export async function decideMessages(
   const [{ flows, unreadable }, comment] = [waiting, flags.text('message') ?? ''];
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
   if (count === 0) throw failure('refused', 'no message waits for approval', review, unreadable);
-  // Even a single one is named: it may have arrived after the operator last looked.
+  // Even a single message must be named, because it may have arrived after the operator last reviewed the list.
   if (flags.words.length === 0 && !flags.on('all'))
     throw failure('usage', `${plural(count, 'message')} to review: name the ids, or add --all`, review);
   if (flags.text('change') !== null) throw failure('usage', '--change applies to the task of a run, not to a message', review);

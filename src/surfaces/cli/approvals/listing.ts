@@ -1,4 +1,4 @@
-/** The waiting messages as `skein review` shows them. */
+/** Renders the fleet messages that wait for approval, for `skein review`. */
 import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { isApprovalId } from '../../../operations/approvals.ts';
@@ -7,9 +7,11 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { Review } from '../../shared/review.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 
-const PREVIEW_CHARS_MAX = 2000; // of each message that was not named
+const PREVIEW_CHARS_MAX = 2000; // a message that is named on the command line is shown in full
 
-/** Only messages can be in a cluster. */
+/**
+ * Selects the deployment to review. Messages can be in a cluster, but the held changes of a run are always in a state directory.
+ */
 export function reviewTarget({ words }: Parsed): Target {
   return { reach: words.every(isApprovalId) ? 'fleet' : 'directory', subject: words[0] ?? null };
 }

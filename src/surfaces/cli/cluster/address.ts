@@ -8,7 +8,7 @@ import { securityOf, securityVariable } from './security-variables.ts';
 
 const HELP = 'skein help up';
 
-/** From `--store` and `--nats`, or their variables. Null without a store. */
+/** Reads `--store` and `--nats`, or their environment variables. Returns null if no store is given. */
 export function givenAddress(
   flags: Parsed,
   surface: Surface,
@@ -28,7 +28,10 @@ export function givenAddress(
   return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
 }
 
-/** From `--region-store`, or else its variable, in which spaces separate the regions. Null without either. */
+/**
+ * Reads the database URL of each region from `--region-store`, or else from the space-separated `SKEIN_REGION_STORES`. Returns
+ * null if neither is set.
+ */
 export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
   const given = flags.all('region-store');
   const source = given.length > 0 ? '--region-store' : 'SKEIN_REGION_STORES';
@@ -42,7 +45,10 @@ export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonl
   return { ok: true, value: urls.size === 0 ? null : Object.fromEntries(urls) };
 }
 
-/** The options of `skein up` that make the process a node. Empty without a store. */
+/**
+ * Reads the options of `skein up` that make the process a cluster node. Without a store, only the encryption key source is
+ * allowed.
+ */
 export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
   const address = givenAddress(flags, surface);
   if (!address.ok) return address;

@@ -1,4 +1,7 @@
-/** Judges whether PostgreSQL takes a commit, and whether its settings keep acknowledged work through a crash and a failover. */
+/**
+ * The PostgreSQL checks of `skein doctor`: whether the database accepts a commit, and whether its settings preserve acknowledged
+ * work through a crash and a failover. A finding's state is `fit` (passed), `less` (warning) or `missing` (failed).
+ */
 import { checkCommit } from '../../../features/fleet/cluster/commit-check.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
 
@@ -6,7 +9,7 @@ export type DatabaseSettings = {
   readonly commit: string;
   readonly fsync: string;
   readonly names: string;
-  /** The `sync_state` of each connected standby. Null for a user without `pg_monitor`. */
+  /** The `sync_state` of each connected standby. The state is null if the database user lacks `pg_monitor`. */
   readonly standbys: readonly (string | null)[];
 };
 
@@ -19,7 +22,7 @@ const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
 export async function examineDatabase(database: Parameters<typeof checkCommit>[0]): Promise<Finding[]> {
   const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
   const findings = databaseFindings(settings!);
-  // Without its synchronous standby, a commit would never end.
+  // Skip the test commit, which would block forever without the synchronous standby.
   if (findings.some(({ about, state }) => about === 'standby' && state === 'missing')) return findings;
   const { name, ok, detail } = await checkCommit(database);
   return [{ about: name, state: ok ? 'fit' : 'missing', what: detail, next: '' }, ...findings];

@@ -1,4 +1,7 @@
-/** What `skein doctor` finds out about the databases of a cluster's regions. It changes no data. */
+/**
+ * The checks of `skein doctor` for the regional databases of a cluster. They change no data. A finding's state is `fit` (passed),
+ * `less` (warning) or `missing` (failed).
+ */
 import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { checkRegion, missingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';

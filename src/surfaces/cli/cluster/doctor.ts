@@ -1,4 +1,7 @@
-/** What `skein doctor` finds out about a cluster. It changes no data. */
+/**
+ * The checks of `skein doctor` for a cluster. They change no data. A finding's state is `fit` (passed), `less` (warning) or
+ * `missing` (failed).
+ */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
@@ -11,7 +14,10 @@ import { examineDatabase } from './doctor-database.ts';
 const HOUR_MS = 3_600_000;
 const NOTICE_MS_MAX = 14 * 24 * HOUR_MS;
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-/** In the released document, `node` is Node.js and `settings` is skein.yaml. */
+/**
+ * Renames checks for the `about` field of a finding. In the released JSON document, `node` already means Node.js and `settings`
+ * means skein.yaml.
+ */
 const ABOUT: Partial<Record<ClusterCheck['name'], string>> = { node: 'node name', settings: 'fleet', roster: 'nodes' };
 
 export async function examineCluster(options: CheckClusterOptions, now: number): Promise<Finding[]> {
@@ -41,8 +47,9 @@ async function examineStore({ store, security = {} }: CheckClusterOptions): Prom
 }
 
 /**
- * A chain ends with the first of its certificates to expire, and a bundle of authorities with the last. Issuers renew short-lived
- * certificates at half or two thirds of their lifetime, so only the last quarter is worth a warning.
+ * Warns about a PEM file that expires soon. A chain expires with its first certificate to expire, and a CA bundle with its last.
+ * Issuers renew short-lived certificates at half or two thirds of their lifetime, so only the last quarter, and at most 14 days,
+ * is worth a warning.
  */
 function expiryWarning(path: string | undefined, endsWith: 'first' | 'last', now: number): Finding[] {
   if (path === undefined) return [];

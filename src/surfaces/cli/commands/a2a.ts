@@ -22,7 +22,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const fleet = exposed?.client;
   const here = fleet === undefined ? await surface.openFleet(surface.cwd) : null;
   if (here?.ok === false) throw new ProblemError(here.problem);
-  const token = surface.env['SKEIN_A2A_TOKEN'] || randomBytes(24).toString('base64url'); // no client could send an empty token
+  // An empty variable counts as unset: no client could send it.
+  const token = surface.env['SKEIN_A2A_TOKEN'] || randomBytes(24).toString('base64url');
   const server = unwrap(
     await serveA2a({
       ...listen,

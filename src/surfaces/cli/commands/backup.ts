@@ -1,4 +1,4 @@
-/** `skein backup`: everything that is somebody's work or proof here in one file. */
+/** `skein backup`: writes the state directory and Skein's git branches to one file or S3 object. */
 import { resolve } from 'node:path';
 import type { BackupReport } from '../../../operations/backup/backup.ts';
 import { isObjectUrl, uploading } from '../../../operations/object-storage.ts';
@@ -25,6 +25,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const write = (file: string): Promise<BackupReport> =>
     operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, file })).finally(() => steps.end());
   const written = isObjectUrl(name) ? { ...(await uploading(name, write)), file: name } : await write(resolve(surface.cwd, name));
+  // `left` lists what could not be included. A ledger is `sound` if it passes verification.
   const { file, bytes: size, sha256, ledgers, refs, keys, left } = written;
   const unsound = ledgers.filter(({ sound }) => !sound);
   return {

@@ -13,7 +13,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const home = unwrap(homeOf(flags, surface, { create: flags.text('home') === null }));
-  // The token's file must be ignored by git.
+  // `makeHome` makes git ignore the state directory, in which the API token is about to be stored.
   if (existsSync(home)) makeHome(home);
   const mounts = [monitoringMount(isLoopback(listen.host) && flags.text('public-url') === null)];
   const served = unwrap(await startApiServer('console', flags, surface, { ...listen, home, mounts }));

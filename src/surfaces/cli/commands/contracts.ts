@@ -1,6 +1,7 @@
 /**
- * `skein contracts`: what may be said, and whether a change of it breaks anybody. Reads the catalogue and files only; needs no
- * repository. `check` exits 1 when the change needs a new version, also when that cannot be decided.
+ * `skein contracts`: lists and shows message contracts, and checks whether a change is compatible. It reads only the built-in
+ * catalogue and files, so it needs no repository. `check` exits with 1 if the change needs a new version, or if that cannot be
+ * decided.
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -23,7 +24,7 @@ import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'check', 'asyncapi'];
-const FILE_BYTES_MAX = 1_048_576; // the largest message; no contract comes near it
+const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any real contract
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'list', first, second] = flags.words;
@@ -52,7 +53,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   }
   const before = unwrap(await side(registry, first!, surface));
   const after = unwrap(await side(registry, second!, surface));
-  await import('../../../platform/index.ts'); // with it comes a runtime, and with that what checks schemas
+  await import('../../../platform/index.ts'); // loading the platform also installs the schema validator
   const evolution = compareEditions(before, after);
   const document = { schema: 'skein.evolution.v1', before: before.name, after: after.name, ...evolution };
   return { document, text: (style) => checkText(document, style), exit: evolution.bump === 'major' ? 1 : 0 };
@@ -101,7 +102,7 @@ function description(contract: Contract, registry: ContractRegistry): Descriptio
   };
 }
 
-/** By type, by an older name, or by the name without its version: then the newest. */
+/** Finds a contract by its type or an alias. A name without a version selects the newest version. */
 function named(registry: ContractRegistry, word: string): Outcome<Contract> {
   const exact = registry.get(word) ?? registry.get(system.resolveAlias(word)?.type ?? '');
   const versions = registry.list().filter(({ type, version }) => type === `${word}.v${version}`);
@@ -120,7 +121,7 @@ interface Side {
   readonly terms?: Partial<ContractTerms>;
 }
 
-/** A contract of the catalogue, a file that holds a JSON Schema, or one that `skein contracts show --json` wrote. */
+/** Loads one side of a comparison: a built-in contract, a JSON Schema file, or the output of `skein contracts show --json`. */
 async function side(registry: ContractRegistry, word: string, surface: Surface): Promise<Outcome<Side>> {
   const known = named(registry, word);
   if (known.ok) return { ok: true, value: { name: known.value.type, schema: known.value.schema, terms: known.value } };
@@ -140,13 +141,13 @@ async function side(registry: ContractRegistry, word: string, surface: Surface):
   const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
   if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
     return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
-  // Read as schemas these allow everything, so that any two of them would agree.
+  // Other Skein documents and AsyncAPI files would be schemas that allow everything, so any two would seem compatible.
   if (document === null || document.schema !== undefined || document.asyncapi !== undefined)
     return missing(`${word} is neither a contract nor a JSON Schema`);
   return { ok: true, value: { name: word, schema: read } };
 }
 
-// ---- text -----------------------------------------------------------------------------------------------------------
+// Terminal output
 
 function listText(contracts: readonly Description[], style: Style): string[] {
   const rows = contracts.map((each): Cell[] => [

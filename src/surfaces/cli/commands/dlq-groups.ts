@@ -25,7 +25,7 @@ type Action = 'retry' | 'drop';
 
 const PAST = { retry: 'retried', drop: 'dropped' } as const;
 
-/** The same stores, with only the letters that match. */
+/** Returns the same stores with only the dead letters that match the filter. */
 export async function narrowed(stores: LetterStores, filter: LetterFilter): Promise<LetterStores> {
   const matching = new Set((await selectLetters(allStores(stores), filter)).map(({ letter }) => letter));
   const narrow = (store: LetterStore): LetterStore => ({ ...store, letters: store.letters.filter((one) => matching.has(one)) });
@@ -48,6 +48,7 @@ export async function listGroups(stores: LetterStores, filter: LetterFilter): Pr
   };
 }
 
+/** Retries or drops every dead letter that matches the filter. */
 export async function settleAll(
   all: LetterStores,
   filter: LetterFilter,
@@ -63,7 +64,7 @@ export async function settleAll(
       document: { schema: 'skein.dead-letter-plan.v1', ...plan, unreadable },
       text: () => lines.map((line) => clean(line)),
     };
-  // A plain `retry --all` was released without a question.
+  // An unfiltered `retry --all` was released without a confirmation prompt, so it must not get one.
   if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {
     const refusal = await refusalToConfirm(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
     if (refusal !== null) throw new ProblemError(refusal);
@@ -92,11 +93,12 @@ export async function settleAll(
   };
 }
 
+/** Completes the sentence "it will be retried when ..." for a host or run that is not running. */
 export function nextOpening(run: string): string {
   return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
 }
 
-/** A host that is no run is called as `skein verify --all` calls it. */
+/** The display name of a dead letter's owner: `run N`, or a host's name as `skein verify --all` prints it. */
 export function nameOf(run: string): string {
   return run.startsWith('host/') ? displayName(run) : `run ${run}`;
 }

@@ -1,4 +1,7 @@
-/** `skein dlq`: what a host gave up on, that of a run or another one; one letter whole; hand it in again, through the same gates, or drop it. */
+/**
+ * `skein dlq`: lists, shows, retries and drops dead letters, the messages that a run or another host could not process. A retry
+ * passes the same policy checks as the first delivery.
+ */
 import { findLetter, type LetterStores, planRetry } from '../../../operations/dead-letters.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
@@ -16,12 +19,13 @@ import type { Surface, Reply } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'groups', 'show', 'retry', 'drop'];
-const SHOWN_MAX = 200; // beyond it a person reads the JSON
+const SHOWN_MAX = 200; // text output only; the JSON document lists all
 const BYTES_SHOWN_MAX = 4000;
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', word] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
+  // The first step to repeat. An empty string repeats all steps, and undefined continues at the failed one.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action))
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
@@ -105,7 +109,10 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
   return [`${nameOf(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
 }
 
-/** As much of its end as tells it from the others, which is enough for the other actions: every life of every host counts from 1. */
+/**
+ * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
+ * ambiguous, because every incarnation of every host numbers from 1.
+ */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[]): string {
   let length = 12;
   for (const other of all) while (other.key !== key && length < key.length && other.key.endsWith(key.slice(-length))) length += 1;

@@ -1,4 +1,7 @@
-/** `skein doctor`: checks prerequisites and suggests fixes. Changes nothing. */
+/**
+ * `skein doctor`: checks prerequisites and suggests fixes, without changing anything. Each check yields a finding whose state is
+ * `fit` (passed), `less` (warning) or `missing` (failed).
+ */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Fleet, Finding } from '../../../operations/repo/index.ts';
@@ -15,7 +18,7 @@ import { endOf, haltWords } from '../../shared/summary.ts';
 import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
-const LINES_MAX = 6; // of one finding; the document has all of it
+const LINES_MAX = 6; // per finding; the JSON document has the full text
 /** Programs match on `about`, so its values stay as released and only the terminal shows a better label. */
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 const NO_REPOSITORY: Finding = {
@@ -45,7 +48,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
-  // Without git there is no repository either: once is enough.
+  // If git is missing, opening the repository fails for the same reason. Report that only once.
   const isSaid = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
   const here = opened.ok
     ? await examineHere(opened.value, flags, { ...surface, cwd })
@@ -137,6 +140,6 @@ function needyLines({ about, state, what, next }: Finding, style: Style): string
   return [
     `  ${mark} ${style.paint('strong', clean(about))}`,
     ...wrap(style, clean(what), 4),
-    ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(next)}`]), // whole, so that it can be copied
+    ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(next)}`]), // not wrapped, so that it can be copied
   ];
 }

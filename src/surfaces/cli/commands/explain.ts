@@ -1,4 +1,4 @@
-/** `skein explain`: every step on the way from what was observed to what came of it, for a task, a message or a halt. */
+/** `skein explain`: prints the recorded history of a task, a message or a halt, from its first input to its outcome. */
 import { participantName } from '../../../operations/halt-text.ts';
 import { explainTarget } from '../../../operations/targets.ts';
 import { explainSubject } from '../../../operations/timelines.ts';
@@ -10,7 +10,7 @@ import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, clock } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 
-/** Lines that are in neither the ledger nor the journal. */
+/** Kinds of lines that are derived, and so cite neither a ledger entry nor the journal. */
 const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {

@@ -1,4 +1,8 @@
-/** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
+/**
+ * `skein flow`: lists and shows flows, running or stopped, replays and fuzzes their agents, and promotes or rolls back a canary.
+ * In a flow's status, `release` is an agent's canary, `edition` its version, the state `trying` means that the canary is in
+ * progress, and `whole` holds the end-to-end figures.
+ */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
@@ -21,7 +25,7 @@ import { operate } from '../deployment.ts';
 type AgentStatus = FlowReading['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
 
-/** A clustered fleet has no process. It runs on `nodes`. */
+/** A clustered fleet has no single process id. `nodes` lists where it runs. */
 type Reading = FlowReading & { readonly nodes?: readonly string[] };
 
 const DATA_SHOWN_MAX = 300;
@@ -37,7 +41,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       `skein flow [${ACTIONS.join('|')}] [flow]`,
     );
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
-  // A directory without state has no flows, and the answer names the directory.
+  // `create` accepts a directory without state, so that the output can name it and say that it has no flows.
   const target = { ...hostTarget(name), withoutRuns: true, create: true };
   return operate(flags, surface, target, (deployment) => act(deployment, flags, surface, json));
 }
@@ -99,7 +103,7 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
   return 0;
 }
 
-/** What a module exports, or the agent of it that was named. */
+/** Loads the agents that a module exports, or only the one that `--agent` names. */
 async function chosenAgents(file: string, flags: Parsed, surface: Surface, example: string): Promise<Outcome<readonly Agent[]>> {
   const { agentsIn } = await import('../../../features/flow/replay.ts');
   let agents: readonly Agent[];
@@ -179,12 +183,12 @@ async function replay(
   return again.differing === 0 ? 0 : 1;
 }
 
-/** Null if it is not running. */
+/** Describes where the flow runs. Returns null if it is not running. */
 function runsOn({ pid, nodes = [] }: Reading): string | null {
   return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
 }
 
-// ---- on a terminal ----------------------------------------------------------------------------------------------------
+// Terminal output
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const sum = (
@@ -192,11 +196,12 @@ const sum = (
   what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval',
 ): number => agents.reduce((all, agent) => all + agent[what], 0);
 
-/** `2 a1b2c3d4` is called 2; the rest tells one text from another. */
+/** Returns `2` for `2 a1b2c3d4`. The suffix only distinguishes different source code under the same version. */
 function editionOf({ edition }: Release): string {
   return edition.slice(0, edition.lastIndexOf(' '));
 }
 
+/** In a release, `next` counts the messages of the canary, and `now` those of the stable version. */
 function stateText({ state, share, next, now, why }: Release): string {
   const side = ({ tried, failed, late }: Release['now']): string =>
     `${count(tried)} attempted, ${count(failed)} failed, ${count(late)} late`;
@@ -210,7 +215,7 @@ function stateOf(flow: Reading, style: Style): string {
   return style.paint(flow.halt === null ? 'dim' : 'alarm', `${flow.halt ?? 'running'}, ${on}`);
 }
 
-/** Numbers stand under each other. */
+/** Right-aligns the columns from `from` up to, but not including, `to`. */
 function numbers(rows: readonly (readonly Cell[])[], from: number, to: number): readonly (readonly Cell[])[] {
   const width = (column: number): number => Math.max(...rows.map((row) => row[column]!.text.length));
   return rows.map((row) => row.map((cell, i) => (i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell)));

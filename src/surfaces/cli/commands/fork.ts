@@ -1,4 +1,6 @@
-/** `skein fork`: a new run from the state of another at one of its ledger entries. The other one is only read. */
+/**
+ * `skein fork`: creates a new run from the state of another run at one of its ledger entries. The original run is not changed.
+ */
 import { chosenRun } from '../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -1,4 +1,4 @@
-/** `skein models serve`: several model servers of one's own behind one address, until it is stopped. */
+/** `skein models serve`: load-balances the user's model servers behind one address, until a signal stops it. */
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
@@ -10,7 +10,7 @@ import { clip, plural, type Style, symbol } from '../../shared/terminal.ts';
 
 const EXAMPLE = 'skein models serve http://gpu1:8000 http://gpu2:8000';
 const PORT = 4321;
-const SERVERS_MAX = 64; // each is asked every five seconds how it is
+const SERVERS_MAX = 64; // each gets a health check every five seconds
 const LOOK_MS = 1_000;
 
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
@@ -24,7 +24,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     const url = URL.parse(address);
     if (url === null || !['http:', 'https:'].includes(url.protocol))
       throw wrong(`invalid model server URL "${address}": expected http:// or https://`);
-    // Addresses are printed; a key comes with each request.
+    // Server URLs are printed, so they must not hold secrets. The API key is sent with each request instead.
     if (url.username !== '' || url.password !== '' || url.search !== '')
       throw wrong(
         'a model server URL must not contain credentials or a query string',
@@ -56,6 +56,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const painter = new Painter((text) => surface.stderr.write(text));
   const paint = (): void => painter.paint([], [modelsLine(models, style)]);
   const still = surface.stderr.isTTY ? surface.every(LOOK_MS, paint) : () => {};
+  // The first signal lets running requests finish, and a second one aborts them.
   await signal(surface);
   const again = signal(surface);
   const running = models.servers().reduce((all, server) => all + server.running, models.waiting());
@@ -101,7 +102,7 @@ function sumsOf(models: ModelServers): Sums {
 
 const whole = (count: number): string => count.toLocaleString('en');
 
-/** What is worth seeing of them, in one line. */
+/** A one-line summary of the servers' health, load and prompt caching. */
 export function modelsLine(models: ModelServers, style: Style): string {
   const servers = models.servers();
   const down = servers.filter(({ state }) => state === 'down');
