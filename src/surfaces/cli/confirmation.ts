@@ -1,7 +1,7 @@
 /**
- * What loosens asks each time: the end of a halt or a freeze, higher limits, more agents, another policy. Nothing is remembered and no
- * open terminal is enough. One of three answers: a key that is named with the command, a person who reads what will be looser and
- * types yes, or `--yes` in a script, which somebody wrote down.
+ * Confirmation for commands that relax a restriction (lifting a halt or freeze, raising limits, adding agents, changing policy)
+ * or act in bulk. A confirmation is never remembered, and a terminal alone does not count as one. The user must type yes after
+ * reading the plan, or pass `--yes`. To relax a restriction, naming an operator key with `--key` is enough too.
  */
 import type { Problem, RaisedLimit } from '../../platform/index.ts';
 import type { Parsed } from '../shared/flags.ts';
@@ -9,12 +9,12 @@ import type { Surface } from '../shared/surface.ts';
 import { bytes, clean } from '../shared/terminal.ts';
 import { formatTimeLimit } from '../../core/kernel/duration.ts';
 
-/** null = it is meant. `loosens`: in a person's words. */
+/** Returns null if the change is confirmed, and otherwise the problem to report. `loosens` describes the change to the user. */
 export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
   return flags.text('key') === null ? refusalToConfirm(flags, surface, 'relaxes a restriction', loosens) : null;
 }
 
-/** Null if `--yes` or a person has confirmed the plan. `does` completes "this command". */
+/** Returns null if `--yes` or the user confirms the plan. `does` completes the sentence "this command ...". */
 export async function refusalToConfirm(
   flags: Parsed,
   surface: Surface,
@@ -37,7 +37,7 @@ const NAMES: Readonly<Record<string, string>> = {
   costMax: 'run budget',
 };
 
-/** `run budget: 20 -> 50 USD`. */
+/** Formats a raised limit, such as `run budget: 20 USD -> 50 USD`. Costs arrive in millionths of a USD. */
 export function raisedText({ what, from, to }: RaisedLimit): string {
   const amount = (value: number | null): string => {
     if (value === null) return 'no limit';

@@ -1,4 +1,4 @@
-/** Reads the flags that select a deployment, and runs an operation on it. */
+/** Reads the flags that select a deployment (a state directory or a cluster), and runs an operation on it. */
 import { withDeployment } from '../../operations/deployments.ts';
 import type { Deployment, Target } from '../../operations/index.ts';
 import { type ClusterSettings, findCluster } from '../../operations/location.ts';
@@ -19,7 +19,10 @@ export async function operate<T>(flags: Parsed, surface: Surface, target: Comman
   return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
 }
 
-/** Like `operate`, but `--local` overrides `--store`, and `--fleet` may name an embedded fleet, as these commands were released. */
+/**
+ * Like `operate`, but `--local` overrides `--store`, and `--fleet` may name an embedded fleet. The commands that read history
+ * were released with these rules.
+ */
 export function operateOnHistory<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   const reach = flags.on('local') ? 'directory' : target.reach;
   const cluster = reach === 'directory' ? {} : clusterSettings(flags, surface);
@@ -32,7 +35,10 @@ export function clusterSettings(flags: Parsed, surface: Surface): ClusterSetting
   return given ?? { security: securityOf(surface) ?? {}, regionStores: unwrap(regionStoresOf(flags, surface)) ?? {} };
 }
 
-/** Null if the command is not about a cluster. Connects to nothing. */
+/**
+ * Finds the cluster that the flags, the environment or the state directory name, without connecting. The value is null if there
+ * is none.
+ */
 export function clusterAddress(flags: Parsed, surface: Surface): Outcome<ReturnType<typeof findCluster>> {
   try {
     const location = { ...locationOf(flags, surface), cluster: clusterSettings(flags, surface) };

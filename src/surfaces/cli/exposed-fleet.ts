@@ -11,12 +11,12 @@ import { givenAddress } from './cluster/address.ts';
 
 export interface ExposedFleet {
   readonly client: MessageClient;
-  /** The variables that lead another `skein` command to the same state directory and cluster. */
+  /** Environment variables that point another `skein` command to the same state directory and cluster. */
   readonly env: Readonly<Record<string, string>>;
   close(): Promise<void>;
 }
 
-/** Null without `--fleet`. */
+/** Connects to the fleet. The value is null if `--fleet` is not given. */
 export async function exposedFleet(command: string, flags: Parsed, surface: Surface): Promise<Outcome<ExposedFleet | null>> {
   const fleet = flags.text('fleet');
   if (fleet === null) {

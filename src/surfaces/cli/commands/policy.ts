@@ -1,6 +1,7 @@
 /**
- * `skein policy`: check, test, shadow, activate, rollback, explain, grant, accept. Policies stand in the folder `policy` of the repository; what
- * is in force stands in `.skein/policy` and changes by two reviewers only.
+ * `skein policy`: checks, tests, activates and explains Cedar authorization policies, and grants capabilities. The source
+ * policies are in the repository's `policy` folder. The active policy is stored in `.skein/policy`, and changing it needs the
+ * signatures of two reviewers.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -33,7 +34,7 @@ interface Here extends StoredPolicy {
   readonly surface: Surface;
 }
 
-/** Loaded on use: no other command needs the Cedar engine. */
+/** Loaded on demand, because no other command needs the Cedar engine. */
 const platform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -43,7 +44,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
     throw failure('usage', what, 'skein policy --help');
   }
-  // Checking and testing need no state. Recorded decisions stay on the node that made them, so what reads those runs there.
+  // `check` and `test` need no state. Recorded decisions stay on the node that made them, so the subcommands that read them use
+  // the local state directory.
   const isLocal =
     ['check', 'test', 'shadow'].includes(subverb) || (subverb === 'explain' && /^(?:effect|message)\//.test(word ?? ''));
   const create = ['check', 'test', 'activate'].includes(subverb);
@@ -162,6 +164,7 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
   }
   if (!report.ok) throw new ProblemError(report.problem);
+  // `share` publishes the changed files to the deployment, and returns a problem if that fails.
   const unshared = await share();
   if (unshared !== null) throw new ProblemError(unshared);
   const { policy, previous, active, signed, needed, evidence } = report.value;
@@ -216,7 +219,8 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: given }));
-  surface.stdout.write(`${JSON.stringify(granted, null, 2)}\n`); // a file for its holder, also on a terminal
+  // Always JSON, even on a terminal: the recipient needs it as a file.
+  surface.stdout.write(`${JSON.stringify(granted, null, 2)}\n`);
   return 0;
 }
 
@@ -229,7 +233,7 @@ async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
   }
 }
 
-/** In ten-thousandths. */
+/** Parses `FIELD=N` limits into integers in ten-thousandths. Returns null if one is malformed. */
 function limitsOf(texts: readonly string[]): Record<string, number> | null {
   const limits: Record<string, number> = {};
   for (const text of texts) {
@@ -290,9 +294,9 @@ async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly
   }
 }
 
-/** Where no policy says it. */
+/** Explanations for the decisions that no single policy accounts for. */
 const REASONS: Readonly<Record<string, string>> = {
-  // A run asks the same, and may do what no policy speaks of.
+  // Runs are checked too, but their standard operations are allowed without a matching policy.
   'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
   'bad-input': 'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
   'needs-approval': 'a message of a fleet or flow waits for skein approve; anything else is denied',

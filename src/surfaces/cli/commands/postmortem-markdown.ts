@@ -125,6 +125,7 @@ function cite({ ledger, entry }: Citation): string {
   return `\`${clean(ledger).replaceAll(/[`|]/g, ' ')}#${entry}\``;
 }
 
+/** Escapes the characters that Markdown would interpret, including list and heading markers at the start. */
 function text(recorded: string): string {
   return clean(recorded).replaceAll(/[\\`*_[\]<>|&~$]|^[#+=-]|(?<=^\d+)[.)]/g, '\\$&');
 }

@@ -1,4 +1,4 @@
-/** `skein postmortem`: the impact and timeline of a run, a fleet or a state directory, from its ledgers. */
+/** `skein postmortem`: reconstructs the impact and timeline of a run, a fleet or a state directory from its ledgers. */
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -1,4 +1,7 @@
-/** `skein replay`: a run's inputs again, through the rooms of this build. Starts nothing and changes nothing. */
+/**
+ * `skein replay`: feeds a run's recorded inputs through this build's actors and compares the results. It starts no agent and
+ * changes nothing.
+ */
 import { chosenRun } from '../../../operations/run-names.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -8,6 +11,7 @@ import { clean, plural } from '../../shared/terminal.ts';
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(here, flags.words[0]));
+  // `lives` counts the run's sessions, which the JSON document calls `sittings`.
   const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = unwrap(await here.replay(run));
   const document = {
     schema: 'skein.replay.v1',

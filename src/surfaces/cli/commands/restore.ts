@@ -1,4 +1,4 @@
-/** `skein restore`: a backup back in its place, all of it or nothing. */
+/** `skein restore`: restores a backup from a file or an S3 object, either completely or not at all. */
 import { resolve } from 'node:path';
 import type { RestoreReport } from '../../../operations/backup/restore.ts';
 import { downloading, isObjectUrl } from '../../../operations/object-storage.ts';
@@ -25,6 +25,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const read = (file: string): Promise<RestoreReport> =>
     operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file })).finally(() => steps.end());
   const restored = await (isObjectUrl(name) ? downloading(name, read) : read(resolve(surface.cwd, name)));
+  // `left` lists what the backup lacks, and `before` is where the replaced state was moved. `unerased` lists earlier user
+  // erasures that could not be applied again.
   const { at, repository, ledgers, left, keys, before, unerased = [] } = restored;
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,

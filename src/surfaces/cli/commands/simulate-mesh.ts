@@ -1,4 +1,7 @@
-/** `skein simulate mesh`: how many modelled agents commit within the window. Touches nothing. */
+/**
+ * `skein simulate mesh`: reports how many synthetic agents commit an operation within the window around its target time. It reads
+ * and writes no state.
+ */
 import { type SimulatedOperation, simulateMesh } from '../../../features/mesh/simulate.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -1,4 +1,7 @@
-/** `skein simulate`: a fleet on virtual time under faults drawn from a seed; a seed that fails is made smaller. Touches nothing. */
+/**
+ * `skein simulate`: runs Skein's hosts and agents in virtual time under faults drawn from a random seed, and shrinks a failing
+ * seed to a minimal reproduction. It reads and writes no state. A fleet file or `mesh` as the argument selects another simulator.
+ */
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
 import { failure } from '../../../platform/problem.ts';
@@ -38,7 +41,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   let [failures, events] = [0, 0];
   const hashes = createHash('sha256');
   for (let n = 0; n < seeds; n++) {
-    // Seeds that are numbers follow one another; a word is one seed.
+    // Several seeds count up from a number. A single seed may be any text.
     const seed = seeds === 1 ? request.seed : String(Number(request.seed) + n);
     const run = simulateSeed({ ...request, seed }, trace, {}, crypto);
     first ??= run;
@@ -78,7 +81,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return failures === 0 ? 0 : 1;
 }
 
-/** Those that were not left out, each with its number for `--only`. */
+/** The incidents (scheduled faults) that are enabled, each with its index for `--only`. A disabled one has a negative time. */
 function happening({ incidents }: SimulatedSeed['options']): readonly { readonly index: number }[] {
   return incidents.map((incident, index) => ({ index, ...incident })).filter(({ at }) => at >= 0);
 }
@@ -113,7 +116,7 @@ function lines(
   const drawn = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
   const build = `  ${style.paint('dim', `build skein ${skein} (code ${code}), node ${node}, ${platform}`)}`;
   const sum = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
-  if (all.seeds > 1 && failed === null && !all.trace) return [sum, build]; // any of them is printed by --seed
+  if (all.seeds > 1 && failed === null && !all.trace) return [sum, build]; // `--seed` prints the details of a single seed
   return [
     ...(all.trace ? [...result.trace, ''] : []),
     sum,

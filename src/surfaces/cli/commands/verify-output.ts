@@ -1,4 +1,7 @@
-/** The files that `skein verify` reads, and the documents that it prints for others. */
+/**
+ * Input and output of `skein verify`: reading checkpoint and key files, and printing checkpoints and inclusion proofs for third
+ * parties.
+ */
 import { resolve } from 'node:path';
 import { text as readBody } from 'node:stream/consumers';
 import type { LedgerReport } from '../../../features/run/index.ts';
@@ -10,12 +13,15 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { readText } from '../fleet/text-file.ts';
 
-/** The ledger itself, whatever is wrong with the records and files that it covers. */
+/** Whether the ledger itself is intact, regardless of findings about the records and blobs that it covers. */
 export function isLedgerSound({ findings }: LedgerReport): boolean {
   return findings.every(({ problem }) => problem === 'record' || problem === 'blob');
 }
 
-/** The note itself is what somebody else keeps, so it stands alone on stdout. */
+/**
+ * Prints the newest signed checkpoint. It is meant to be saved and compared later, so piped output is the bare checkpoint, never
+ * JSON.
+ */
 export async function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [away] = verified.of === 'cluster' ? verified.report.unreached : [];
   if (away !== undefined) throw failure('missing', away.problem, 'skein doctor');
@@ -42,7 +48,7 @@ export async function printProof(
 ): Promise<ExitCode> {
   const example = `skein verify ${ledger === null ? '' : `${ledger} `}--proof 12`;
   if (!/^\d{1,15}$/.test(entry)) throw failure('usage', `--proof takes the number of a ledger entry, not "${entry}"`, example);
-  // A document for somebody else: on a terminal too.
+  // A proof is for a third party, so it is JSON even on a terminal.
   surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...(await prove(Number(entry))) }, null, 2)}\n`);
   return 0;
 }

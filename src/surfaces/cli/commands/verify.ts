@@ -1,4 +1,8 @@
-/** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
+/**
+ * `skein verify`: recomputes the hashes and signatures of one ledger, or of all in a state directory or cluster, and reports any
+ * tampering. It can also print a checkpoint or an inclusion proof. In a report, `sound` means that verification passed, and
+ * `witnessed` says how much of a ledger a witness has countersigned.
+ */
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';

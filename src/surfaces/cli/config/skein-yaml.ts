@@ -1,13 +1,13 @@
 /**
- * `skein.yaml` as `skein init` writes it: what a run without the file would do, said so that a person can change it. Detected checks,
- * and what depends on the machine or costs money, are comments. Pure; reading it back is config.ts.
+ * Generates the `skein.yaml` that `skein init` writes. The file spells out the defaults, so that the user can edit them. Detected
+ * checks, and settings that depend on the machine or cost money, are commented out. Does no I/O.
  */
 import { stringify } from 'yaml';
 import type { Prepared } from '../../../features/run/index.ts';
 
-const CHECK_MINUTES = 10; // what a check has where the file says nothing
+const CHECK_MINUTES = 10; // the default timeout of a check
 
-/** Where the package keeps the schema of the file, for whoever has Skein among their dependencies. */
+/** The path of the file's JSON Schema in a project that has Skein as a dependency. */
 export const SCHEMA_PATH = './node_modules/skein/schema/skein-yaml.v1.json';
 
 export function skeinYaml({ spec, agentsFound }: Prepared): string {
@@ -72,12 +72,14 @@ function checkLines({ name, command, directory, kind, timeout, source }: Prepare
     `  - name: ${scalar(name)}`,
     `    command: ${scalar(command)}`,
     ...(directory === '' ? [] : [`    directory: ${scalar(directory)}`]),
-    `    kind: ${kind}`, // tests: counted or named; findings: diagnostics; build: only an exit code
+    `    kind: ${kind}`, // `tests` yields test results, `findings` diagnostics, and `build` only an exit code
     ...(timeout === CHECK_MINUTES * 60_000 ? [] : [`    minutes: ${timeout / 60_000}`]),
   ];
 }
 
-/** Lines that one file has and the other has not, comments aside: `+` would come, `-` would go. */
+/**
+ * Compares two files, ignoring comments and order. `+` marks lines only in the new text, and `-` lines only in the existing one.
+ */
 export function changedLines(there: string, wanted: string): string[] {
   const of = (text: string): string[] =>
     text.split('\n').filter((line) => line.trim() !== '' && !line.trimStart().startsWith('#'));
@@ -88,7 +90,7 @@ export function changedLines(there: string, wanted: string): string[] {
   ];
 }
 
-/** On one line, quoted where YAML would read something else. */
+/** Formats text as a single-line YAML scalar, quoted where necessary. */
 function scalar(text: string): string {
   if (!/[\n\r\u2028\u2029]/.test(text)) return stringify(text, { lineWidth: 0 }).replace(/\n$/, '');
   return JSON.stringify(text).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');

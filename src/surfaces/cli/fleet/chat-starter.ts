@@ -18,7 +18,7 @@ type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Versions>> &
 
 export async function writeChatStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { cwd } = surface;
-  // `.mts`, because the project's package.json may declare CommonJS.
+  // The copies get the extension `.mts`, because the project's package.json may declare CommonJS.
   const sources = await Promise.all(FILES.map((name) => readFile(join(PACKAGE, 'examples/chat', name), 'utf8')));
   const files = new Map(
     FILES.map((name, i) => [name.replace(/\.ts$/, '.mts'), sources[i]!.replace("-model.ts'", "-model.mts'")]),
@@ -38,7 +38,7 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
   } = JSON.parse(await readFile(join(PACKAGE, 'package.json'), 'utf8')) as Manifest;
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
   const needed = Object.fromEntries(PACKAGES.map((name) => [name, `^${versions[name]!}`]));
-  // A global Skein cannot import the project's SDK, so the project gets a copy.
+  // A globally installed Skein cannot import the project's AI SDK, so the project gets a vendored copy of Skein.
   const vendors = !isInstalled('skein', cwd);
   if (vendors) needed.skein = `file:${VENDORED}`;
   const missing = Object.entries(needed).filter(([name]) => !isInstalled(name, cwd));

@@ -1,4 +1,4 @@
-/** Puts the variables of `.env` files into this process's environment, below those that it was started with. */
+/** Loads `.env` files into this process's environment. Variables that the process was started with take precedence. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf } from '../../../core/kernel/index.ts';
@@ -11,7 +11,7 @@ const ASSIGNMENT =
   /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*?))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const LINE = /[^\n]*\n?/y;
 
-/** What the last call has set, which the next one may change or remove. */
+/** The variables that the previous call set. A reload may change or remove them. */
 const fromFiles = new Map<string, string>();
 const warned = new Set<string>();
 
@@ -45,7 +45,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
   return { ok: true, value: paths };
 }
 
-/** Warnings quote no value, because it may be a secret. */
+/** Parses `NAME=VALUE` lines. Warnings never quote a value, because it may be a secret. */
 function parse(text: string, path: string): [string, string][] {
   const entries: [string, string][] = [];
   const warn = (at: number, what: string): void => warnOnce(`line ${text.slice(0, at).split('\n').length} of ${path} ${what}`);

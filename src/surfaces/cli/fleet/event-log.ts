@@ -43,7 +43,7 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
     const time = new Date(surface.now());
     if (json) return surface.stdout.write(`${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`);
     const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(message));
-    // The first attempt and the last show where it failed; the others would only repeat that.
+    // Show the stack only for the first attempt and the dead letter. The attempts between would repeat it.
     const error = event.kind === 'dead-letter' || (event.kind === 'failed' && event.attempt === 1) ? event.error : undefined;
     const stack = error === undefined ? [] : errorLines(error).map((one) => style.paint('dim', `         ${clean(one)}`));
     const more = event.kind === 'started' ? overview(event, style) : stack;

@@ -5,7 +5,7 @@ import type { Parsed } from '../../shared/flags.ts';
 
 const NAMES = ['search', 'id', 'key', 'user', 'error', 'agent', 'type', 'since', 'until', 'state', 'cause'];
 
-/** It has only the fields that were given. */
+/** Returns a filter with only the fields whose flags are given. */
 export function filterFrom(flags: Parsed): LetterFilter {
   const given = NAMES.filter((name) => flags.text(name) !== null);
   const texts = Object.fromEntries(given.map((name) => [name === 'search' ? 'q' : name, flags.text(name)]));

@@ -25,7 +25,7 @@ export function defaultFleetFile(cwd: string): string {
   return DEFAULT_FILES.find((name) => isFile(resolve(cwd, name))) ?? DEFAULT_FILES[0]!;
 }
 
-/** The default export of `file`. It and `envFiles` are relative to `cwd`. */
+/** Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are relative to `cwd`. */
 export async function loadFleet(file: string, cwd: string, envFiles: readonly string[] = []): Promise<Outcome<FleetDefinition>> {
   if (!isFile(resolve(cwd, file)))
     return refuse('missing', `there is no file ${resolve(cwd, file)}`, [], 'skein init --fleet writes a starter');

@@ -61,7 +61,7 @@ export async function withFleet(
   }
 }
 
-/** `-` reads standard input. */
+/** Parses a JSON argument, or standard input if the argument is `-`. */
 export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   const text = word === '-' ? decodeJson(await readAll(process.stdin)) : word;
   if (text === null)
@@ -76,7 +76,10 @@ export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   }
 }
 
-/** PowerShell's `>` writes UTF-16 with a byte order mark. Null for other encodings, which could only be guessed. */
+/**
+ * Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell's `>` writes. Returns null for other encodings, which could
+ * only be guessed.
+ */
 function decodeJson(bytes: Buffer): string | null {
   const mark = bytes.subarray(0, 2).toString('hex');
   if (mark === 'fffe' || mark === 'feff') return new TextDecoder(mark === 'fffe' ? 'utf-16le' : 'utf-16be').decode(bytes);

@@ -8,10 +8,10 @@ import { refuse } from '../../../platform/problem.ts';
 
 interface InputSource {
   readonly command: string;
-  /** Null: `count` inputs are generated. */
+  /** The input file. If it is null, `count` inputs are generated. */
   readonly path: string | null;
   readonly count: number;
-  /** Fills in the placeholders of a line for validation. The result then has the line's data as it was written. */
+  /** Fills in a line's placeholders, only for validation. The returned input keeps its placeholders. */
   readonly fill?: (data: unknown) => unknown;
 }
 

@@ -25,7 +25,7 @@ export function sendOptions(flags: Parsed): SendOptions {
 
 function parseAttributeValue(text: string): string | number | boolean {
   if (text === 'true' || text === 'false') return text === 'true';
-  // Only if no digit is lost: 007 and a 20-digit order number stay text.
+  // Convert to a number only if no digit is lost, so that 007 and a 20-digit order number stay text.
   if (Number.isFinite(Number(text)) && String(Number(text)) === text) return Number(text);
   try {
     return text.startsWith('"') ? (JSON.parse(text) as string) : text;

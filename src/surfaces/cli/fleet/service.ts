@@ -63,7 +63,7 @@ export async function runFleets(
       watch: flags.on('watch'),
       url: served?.value.origin ?? null,
     });
-    // The URL has a token, so it is only for a person at a terminal: JSON logs are collected.
+    // The URL contains a token, so it is printed only on a terminal, never to JSON logs, which are collected.
     if (started.ok && served !== null && !json) surface.stdout.write(`  console  ${served.value.url}\n\n`);
     const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
     running.delete(supervisor);

@@ -1,4 +1,4 @@
-/** `skein export`: prints everything that is held about an end user. */
+/** `skein export`: prints all stored data about an end user as one JSON document. */
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { inEachFleet } from '../user-command.ts';

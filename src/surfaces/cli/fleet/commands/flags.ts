@@ -45,7 +45,10 @@ function findMistake(action: string, flags: Parsed): string | null {
   return misplaced === undefined ? null : `--${misplaced} does not apply to skein flags ${action}`;
 }
 
-/** A word that is not of the flag's type stays text, which the fleet refuses with the flag's own rule. */
+/**
+ * Converts an argument to the flag's type. An argument of another type stays text, so that the fleet rejects it with the flag's
+ * own error.
+ */
 function valueOf(word: string, type: string): FlagStatus['default'] {
   if (type === 'boolean') return BOOLEANS.get(word.toLowerCase()) ?? word;
   return type === 'number' && DECIMAL.test(word) ? Number(word) : word;

@@ -17,7 +17,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const data = unwrap(word === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text));
   return withFleet('send', flags, surface, async (connection, json, queueing) => {
     const { name: fleet, accepts } = connection.fleet;
-    // With --queue, only the fleet knows its contracts.
+    // With `--queue` the fleet may be down, so the contract name is passed on for the fleet to resolve.
     const type =
       queueing === null ? typeNamed(word!, accepts, `an input of the fleet ${fleet}`) : ({ ok: true, value: word! } as const);
     if (!type.ok) return type.problem;

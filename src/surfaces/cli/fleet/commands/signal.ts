@@ -11,7 +11,7 @@ import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  // Not null, which a handler would take for a missed deadline.
+  // The default data is `{}`, because a handler would take null for a missed deadline.
   const [word, name, text = '{}'] = flags.words;
   const id = unwrap(messageId(word, 'signal'));
   if (flags.on('status')) {

@@ -20,7 +20,8 @@ const PROGRESS_SECONDS = 10;
 export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
   const { cwd } = surface;
-  // Read here and not by the fleet's process, from whose environment the address of the user's cluster is removed.
+  // Environment files are read here and not in the child process, so that the address of the user's cluster can be removed from
+  // its environment.
   unwrap(applyEnvFiles(flags.all('env-file'), cwd));
   const env = { ...surface.env, SKEIN_ENV_FILE: '' };
   const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];

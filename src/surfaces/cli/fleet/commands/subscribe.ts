@@ -1,4 +1,7 @@
-/** `skein subscribe`: prints a fleet's outputs as JSON lines. The cursor passes an output once its line is written. */
+/**
+ * `skein subscribe`: prints a fleet's outputs as JSON lines. The stored cursor advances past an output only after its line is
+ * written.
+ */
 import { consume } from '../../../../features/fleet/subscriptions.ts';
 import { failure } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -42,7 +45,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-/** Not through the surface, which hides a write that failed. */
+/** Writes directly to stdout, because `surface.stdout` hides a failed write and the cursor would still advance. */
 function writeLine(value: unknown): Promise<void> {
   return new Promise((resolve, reject) =>
     process.stdout.write(`${JSON.stringify(value)}\n`, (error) => (error ? reject(error) : resolve())),

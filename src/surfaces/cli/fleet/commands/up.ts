@@ -12,7 +12,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const refused = (problem: Problem): ExitCode => fail(surface, json, problem);
   const envFiles = flags.all('env-file');
-  // Before the settings, which SKEIN_STORE and others may come from.
+  // Apply environment files first, because they may set `SKEIN_STORE` and other settings.
   const applied = applyEnvFiles(envFiles, surface.cwd);
   if (!applied.ok) return refused(applied.problem);
   const settings = serviceSettings(flags, surface);

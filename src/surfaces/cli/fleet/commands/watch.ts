@@ -9,7 +9,7 @@ import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.
 import { type EventLog, eventLog } from '../event-log.ts';
 import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
 
-/** The status of the tickets says more than these. */
+/** Events that are not logged, because the ticket status lines are more informative. */
 const ROUTINE = new Set(['completed', 'waiting', 'cancelled', 'output']);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -30,7 +30,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return runFleets(fleets, settings, flags, surface);
 }
 
-/** `count` repositories share the budget that the command line gives, and the rate limits. */
+/**
+ * Builds the fleet for one repository. `count` is the number of watched repositories, which share the forge's rate limits and any
+ * daily budget that does not come from their own `skein.yaml`.
+ */
 async function fleetOf(
   directory: string,
   count: number,
@@ -53,7 +56,7 @@ async function fleetOf(
   const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / count;
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
   const { clients, name, origin, ...sources } = await sourcesOf(runs, file, surface.env, isClustered);
-  // What would fail every ticket is reported now.
+  // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
   const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
   if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
     throw failure(
@@ -80,7 +83,8 @@ async function fleetOf(
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
   const filtered: EventLog = (event) => {
     if (event.kind === 'started') log({ kind: 'watching', detail: watching });
-    else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return; // agents keep the machine busy
+    // Expected, because the agents keep the machine busy.
+    else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return;
     else if (!ROUTINE.has(event.kind)) log(event);
   };
   return { definition, home, load: async () => ({ ok: true, value: definition }), log: filtered };

@@ -1,8 +1,11 @@
-/** Compiles one file that needs more than Node's type stripping. The compiler is loaded on first use. */
+/**
+ * Compiles a user's source file that needs more than Node's type stripping, such as JSX, enums or decorators. The TypeScript
+ * compiler is loaded on first use.
+ */
 import { createRequire, setSourceMapsSupport } from 'node:module';
 import type classic from 'typescript-classic';
 
-/** The options that change what the code does. */
+/** The tsconfig options that affect runtime behaviour. Others are ignored. */
 const HONOURED = [
   'emitDecoratorMetadata',
   'experimentalDecorators',
@@ -29,7 +32,7 @@ export function compile(
   const { options } = ts.convertCompilerOptionsFromJson(Object.fromEntries(HONOURED.map((name) => [name, configured[name]])), '');
   const { ES2022, ES2024, ESNext } = ts.ScriptTarget;
   const { Preserve, React, ReactJSX, ReactNative } = ts.JsxEmit;
-  // With `preserve`, a framework would have compiled the JSX.
+  // `preserve` leaves JSX to a framework's compiler, which does not run here, so a transform must be chosen.
   const isUndecided = options.jsx === undefined || options.jsx === Preserve || options.jsx === ReactNative;
   const isClassic = options.jsxImportSource === undefined && (options.jsxFactory !== undefined || CLASSIC_JSX.test(source));
   const { outputText, diagnostics = [] } = ts.transpileModule(source, {
@@ -39,7 +42,7 @@ export function compile(
       ...options,
       ...(isUndecided ? { jsx: isClassic ? React : ReactJSX } : {}),
       useDefineForClassFields: options.useDefineForClassFields ?? (options.target ?? ESNext) >= ES2022,
-      // Async functions must stay native: the engine reads their stack frames.
+      // Async functions must stay native, because the flow engine reads their stack frames.
       target: ES2024,
       module: format === 'module' ? ts.ModuleKind.Preserve : ts.ModuleKind.CommonJS,
       esModuleInterop: true,

@@ -1,4 +1,7 @@
-/** The module hooks under which a fleet's files load. They track the user's files, so that a later load evaluates them again. */
+/**
+ * The Node module hooks that load a fleet file and its imports as a TypeScript project would. They also track the user's files,
+ * so that a reload evaluates them again.
+ */
 import { readFileSync } from 'node:fs';
 import { createRequire, type LoadHookSync, registerHooks, type ResolveFnOutput, type ResolveHookSync } from 'node:module';
 import { dirname } from 'node:path';
@@ -18,7 +21,7 @@ type Resolve = (specifier: string, importer: string) => ResolveFnOutput;
 export class ProjectLoader {
   /** The fleet files, and what they have imported from the project and from linked packages. */
   readonly localFiles = new Set<string>();
-  /** The code of the files that Node cannot load as they are, by path. */
+  /** The transformed source of each file that Node cannot load as it is, by path. */
   readonly #changed = new Map<string, Source>();
   #configs = new TsConfigs();
   #sources = this.#newSources();
@@ -30,7 +33,7 @@ export class ProjectLoader {
     return this.#configs;
   }
 
-  /** `path` has no symbolic links. */
+  /** Imports a fleet file, evaluating the user's files anew. `path` must be a real path, without symbolic links. */
   import(path: string, cwd: string): Promise<Readonly<Record<string, unknown>>> {
     if (this.#loads === 0) registerHooks({ resolve: this.#resolve });
     this.#loads += 1;
@@ -48,7 +51,7 @@ export class ProjectLoader {
       try {
         return next(specifier, context);
       } catch {
-        // The project has no copy of its own, as with a global install.
+        // The project has no copy of Skein, as with a global install, so use the running one.
         return { url: ownEntryPoint(specifier), shortCircuit: true };
       }
     const original = { ...context }; // `next` merges its argument into `context`
@@ -66,7 +69,8 @@ export class ProjectLoader {
     const resolved = resolve(specifier, importer);
     const path = pathOf(resolved.url);
     if (path === '' || !(isFromProject || TYPESCRIPT.test(path))) return resolved;
-    // The real path of a linked package is outside node_modules. A native addon can be loaded only once.
+    // Track the user's files. That includes linked packages, whose real path is outside node_modules, but not native addons,
+    // which can be loaded only once.
     const isNeighbour = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
     if ((isNeighbour || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
     const isLocal = this.localFiles.has(path);
@@ -88,11 +92,12 @@ export class ProjectLoader {
     const source = this.#changed.get(pathOf(url));
     const loaded = source === undefined ? next(url, context) : { format: source.format, source: source.code, shortCircuit: true };
     if (loaded.format !== 'commonjs' || loaded.source == null || ![...context.conditions].includes('import')) return loaded;
-    // Under a load hook, Node 22 gives imported CommonJS a `require` without hooks or `cache`. So the real loader runs the file, and this
-    // copy is only scanned for the names that it exports.
+    // Under a load hook, Node 22 gives an imported CommonJS module a `require` without hooks or `cache`. So `REQUIRE_SELF` has
+    // the real CommonJS loader run the file. The copy after it never runs, and is only scanned for export names.
     const text = typeof loaded.source === 'string' ? loaded.source : new TextDecoder().decode(loaded.source);
     const copy = text.replace(/^#!/, '//');
-    // Type stripping refuses a `return` at the top level, and the scan finds re-exports only there.
+    // TypeScript is wrapped in a function, because type stripping rejects a top-level `return`. JavaScript is not, because the
+    // scan finds re-exports only at the top level.
     return { ...loaded, source: REQUIRE_SELF + (TYPESCRIPT.test(pathOf(url)) ? `(function () {${copy}\n});` : `return;${copy}`) };
   };
 
@@ -105,17 +110,17 @@ export class ProjectLoader {
         return { kind: 'missing' };
       }
       if (!TYPESCRIPT.test(target)) return { kind: 'other' };
-      if (!isInstalled(target)) this.localFiles.add(target); // a type may become a value
+      if (!isInstalled(target)) this.localFiles.add(target); // watch it: an edit may turn a type into a value
       const { format, text } = this.#sources.plain(target);
       return format === 'module' ? { kind: 'typescript', path: target, text } : { kind: 'other' };
     };
     let source = this.#sources.runnable(path, inspect);
-    // `require` ignores the query that makes a module new, and would return the old one.
+    // `require` ignores the `?load=N` query and would return the cached ES module, so a reload compiles the file to CommonJS.
     const isStale = !isImport && this.#loads > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
     if (isStale) source = this.#sources.asCommonJs(path);
     if (source.isNative) this.#changed.delete(path);
     else this.#changed.set(path, source);
-    // Any load hook changes how Node loads CommonJS, so a project that needs none gets none.
+    // Any load hook changes how Node loads CommonJS, so it is registered only once a file needs it.
     if (!source.isNative && !this.#hasLoadHook) {
       this.#hasLoadHook = true;
       registerHooks({ load: this.#load });
@@ -123,7 +128,7 @@ export class ProjectLoader {
     return source;
   }
 
-  /** The names that the importer takes from a CommonJS module, and that Node may not find in its text. */
+  /** The names that the importer takes from a CommonJS module, and that Node's static export detection may miss. */
   #hiddenExports(specifier: string, importer: string, path: string, format: ResolveFnOutput['format']): string[] {
     if (!SCRIPT.test(importer) || !this.localFiles.has(importer) || !SCRIPT.test(path) || format?.startsWith('module')) return [];
     const { text } = this.#sources.plain(importer);

@@ -1,17 +1,23 @@
-/** Small generated modules, as `data:` URLs, that give an ES module what it would have had as CommonJS. */
+/**
+ * Generates small modules, as `data:` URLs, that give an ES module the conveniences of CommonJS: `require`, JSON imports and
+ * named exports.
+ */
 import { dirname } from 'node:path';
 import { isPlainObject, messageOf } from '../../../../core/kernel/index.ts';
 import { readText } from '../text-file.ts';
 
 const quoted = (text: string): string => JSON.stringify(text);
 
-/** Exports `require`, `__dirname` and `__filename` of a file. */
+/** A module that exports `require`, `__dirname` and `__filename` for the given file. */
 export function commonJsGlobals(path: string): string {
   return inline(`import { createRequire } from 'node:module';
 export const __filename = ${quoted(path)}, __dirname = ${quoted(dirname(path))}, require = createRequire(__filename);`);
 }
 
-/** A JSON file, with its fields as named exports. Importers share its value within one `load`. */
+/**
+ * A module for a JSON file, with its fields as named exports. `load` numbers the reload, and importers share the value within
+ * one.
+ */
 export function jsonModule(path: string, load: number): string {
   const text = readText(path);
   let value: unknown;
@@ -27,7 +33,7 @@ export default value;
 ${exportFields(names)}`);
 }
 
-/** A CommonJS module, with fields of its `module.exports` as named exports. */
+/** A wrapper for a CommonJS module that exposes fields of its `module.exports` as named exports. */
 export function withNamedExports(url: string, specifier: string, names: readonly string[]): string {
   return inline(`import value from ${quoted(url)};
 export * from ${quoted(url)};

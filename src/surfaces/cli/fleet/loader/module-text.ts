@@ -1,4 +1,7 @@
-/** What the tokens of a JavaScript module say about its imports and exports. Much cheaper than loading a parser. */
+/**
+ * Finds the imports, exports and identifiers of a JavaScript module from its tokens, which is much cheaper than loading a parser.
+ * The fleet loader uses them to decide how to load a file.
+ */
 import jsTokens from 'js-tokens';
 
 export interface Span {
@@ -6,13 +9,16 @@ export interface Span {
   readonly end: number;
 }
 
-/** One entry of a declaration, with the comma after it: `name as alias`. `name` is `default` or `*` for those imports. */
+/**
+ * One `name as alias` entry of a declaration. Its span includes the following comma. `name` is `default` for a default import and
+ * `*` for a namespace import.
+ */
 export interface Binding extends Span {
   readonly name: string;
   readonly alias: string;
 }
 
-/** `import … from`, `export { … }`, `export { … } from` or `export * from`, whose alias is `*` too. */
+/** `import … from`, `export { … }`, `export { … } from` or `export * from`. In the last, both the name and the alias are `*`. */
 export interface Declaration extends Span {
   readonly kind: 'import' | 'export';
   readonly specifier: string | null;
@@ -65,7 +71,7 @@ export class ModuleText {
     );
   }
 
-  /** Decorators, auto-accessors and `using` pass Node's type stripping, and V8 then refuses them. */
+  /** Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. */
   hasProposedSyntax(): boolean {
     const words = 'DisposableStack' in globalThis ? ['accessor'] : ['accessor', 'using'];
     return this.#tokens.some(
@@ -82,7 +88,7 @@ export class ModuleText {
     return this.#tokens[index]?.value ?? '';
   }
 
-  /** Returns the index of its last token, or null if something else starts here. */
+  /** Records the declaration that starts at token `first`. Returns the index of its last token, or null if none starts there. */
   #readDeclaration(first: number, kind: Declaration['kind']): number | null {
     const tokens = this.#tokens;
     const bindings: Binding[] = [];

@@ -1,4 +1,7 @@
-/** Finds the file of an import as TypeScript projects spell it: by an alias, without an extension, by its directory, or as `.js` for `.ts`. */
+/**
+ * Resolves imports as TypeScript projects write them: by a tsconfig alias, without an extension, by directory, or as `.js` for a
+ * `.ts` file.
+ */
 import { isBuiltin, type ResolveFnOutput } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,9 +18,9 @@ export interface NodeResolver {
   file(path: string): ResolveFnOutput;
 }
 
-/** An import matches an alias, and no file of that alias exists. */
+/** Thrown if an import matches a tsconfig alias, but none of the alias's targets exists. */
 export class AliasError extends Error {
-  readonly code = 'MODULE_NOT_FOUND'; // what code that guards a `require` tests for
+  readonly code = 'MODULE_NOT_FOUND'; // the code that callers of an optional `require` check for
 }
 
 export function resolveImport(specifier: string, importer: string, config: TsConfig | null, node: NodeResolver): ResolveFnOutput {
@@ -30,7 +33,7 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
   let wanted: string;
   try {
     const resolved = node.specifier(specifier);
-    // The command's own hook answers for `.mjs` files without looking.
+    // The hook in `module-resolution.ts` resolves `.mjs` files without checking that they exist, so check here.
     wanted = pathOf(resolved.url);
     if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
   } catch (error) {
@@ -46,7 +49,7 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
   );
 }
 
-/** Empty for anything but a `file:` URL. */
+/** Converts a `file:` URL to a path. Returns an empty string for anything else. */
 export function pathOf(url: unknown): string {
   const text = url instanceof URL ? url.href : url;
   return typeof text === 'string' && text.startsWith('file:') ? fileURLToPath(text) : '';

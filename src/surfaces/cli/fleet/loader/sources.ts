@@ -1,4 +1,7 @@
-/** Decides how each of the user's files is loaded. A file that Node can run is left to Node, and any other is changed as little as possible. */
+/**
+ * Decides how each source file of a user's fleet is loaded. A file that Node can run is left to Node, and any other is changed as
+ * little as possible.
+ */
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, extname, join } from 'node:path';
@@ -18,14 +21,14 @@ const COMMONJS_GLOBALS = ['require', '__dirname', '__filename'];
 
 export interface Source {
   readonly format: 'module' | 'commonjs';
-  /** JavaScript. */
+  /** The JavaScript to run. */
   readonly code: string;
   readonly text: ModuleText;
-  /** Node gets the same code from the file itself. */
+  /** True if Node would produce the same code from the file, so that no load hook is needed. */
   readonly isNative: boolean;
 }
 
-/** The files of one load of a fleet. */
+/** Reads and caches the source files for one load of a fleet. */
 export class Sources {
   readonly #configs: TsConfigs;
   readonly #optionsOf: (path: string) => Readonly<Record<string, unknown>>;
@@ -44,14 +47,14 @@ export class Sources {
     return source;
   }
 
-  /** The file as it runs. */
+  /** The code to run: without type-only imports, and with any CommonJS globals that it uses. */
   runnable(path: string, inspect: Inspect): Source {
     const plain = this.plain(path);
     if (plain.format === 'commonjs') return plain;
     let { code } = plain;
     if (TYPESCRIPT.test(path)) code = withoutTypeImports(code, plain.text, path, inspect);
     const assumed = COMMONJS_GLOBALS.filter((name) => plain.text.assumes(name));
-    // Imports are hoisted, so one at the end moves no line.
+    // Imports are hoisted, so appending this one keeps the line numbers.
     if (assumed.length > 0) code += `\nimport { ${assumed.join(', ')} } from "${commonJsGlobals(path)}";`;
     return { ...plain, code, isNative: plain.isNative && code === plain.code };
   }
@@ -95,7 +98,10 @@ function withoutTypes(written: string): string | null {
   }
 }
 
-/** The syntax decides before `package.json`: `npm init` declares CommonJS, under which Node would refuse the file's imports. */
+/**
+ * Chooses the module format. ES module syntax overrides a `package.json` that declares CommonJS, as `npm init` does, because Node
+ * would otherwise reject the file's imports.
+ */
 function formatOf(path: string, written: string, text: ModuleText): Source['format'] {
   const extension = extname(path);
   if (/^\.[cm]/.test(extension)) return extension.startsWith('.m') ? 'module' : 'commonjs';

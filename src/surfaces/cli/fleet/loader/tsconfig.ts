@@ -8,13 +8,16 @@ import { readText } from '../text-file.ts';
 
 export interface TsConfig {
   readonly path: string;
-  /** `baseUrl` is absolute. */
+  /** The merged `compilerOptions`, with `baseUrl` made absolute. */
   readonly options: Readonly<Record<string, unknown>>;
   /** The directory of the file that declares `paths`. */
   readonly pathsDirectory: string;
 }
 
-/** The configurations of one load of a fleet. One that cannot be read is no error, because most files load without it. */
+/**
+ * Reads and caches the tsconfig files for one load of a fleet. An unreadable one is recorded in `problems` and does not throw,
+ * because most files load without it.
+ */
 export class TsConfigs {
   readonly files = new Set<string>();
   readonly problems = new Set<string>();
@@ -62,7 +65,10 @@ export class TsConfigs {
   }
 }
 
-/** The absolute paths that `paths` and `baseUrl` give a bare specifier, in the order to try. `isAlias`: an entry of `paths` names it. */
+/**
+ * The absolute paths to which `paths` and `baseUrl` map a bare specifier, in the order to try. `isAlias` is true if a `paths`
+ * pattern other than a catch-all matches.
+ */
 export function mappedPaths(config: TsConfig, specifier: string): { readonly paths: string[]; readonly isAlias: boolean } {
   const { baseUrl, paths } = config.options;
   const base = typeof baseUrl === 'string' ? baseUrl : null;
@@ -85,7 +91,7 @@ export function isFile(path: string): boolean {
   try {
     return statSync(path, { throwIfNoEntry: false })?.isFile() === true;
   } catch {
-    return false; // a part of the path is a file
+    return false; // a directory in the path is really a file
   }
 }
 
@@ -98,7 +104,7 @@ function extendedFile(name: string, from: string): string | undefined {
     const exported = require.resolve(name);
     if (exported.endsWith('.json')) return exported;
   } catch {
-    // Most packages of configurations have no entry point.
+    // Most tsconfig packages have no entry point, so search their directories below.
   }
   const found = (require.resolve.paths(name) ?? [])
     .map((modules) => join(modules, name))

@@ -4,7 +4,7 @@
  */
 import type { Binding, ModuleText, Span } from './module-text.ts';
 
-/** What an import leads to. `typescript` has the file's code without types. */
+/** What an import resolves to. For a TypeScript module, `text` is its code without types. */
 export type Target =
   | { readonly kind: 'missing' | 'other' }
   | { readonly kind: 'typescript'; readonly path: string; readonly text: ModuleText };
@@ -30,7 +30,8 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     if (kind === 'import') for (const binding of bindings) if (!unneeded.includes(binding)) values.add(binding.alias);
     if (unneeded.length === 0) continue;
     const isWhole = unneeded.length === bindings.length;
-    // A module of which only values are named is still evaluated, as Node does it.
+    // Remove the whole declaration only if the module is missing or a type is named. If all names are values, the module is still
+    // evaluated, as in Node.
     if (isWhole && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
     else if (!isWhole || target().kind === 'other')
       removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
@@ -39,7 +40,7 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
   return removed.reduce(blank, code);
 }
 
-/** False only if it is certain that the module has no such value. */
+/** Whether the module may export a value of this name, following re-exports. Returns false only if it certainly does not. */
 function mayExport(target: Target, name: string, inspect: Inspect, seen: Set<string>): boolean {
   if (target.kind !== 'typescript') return true;
   const { path, text } = target;

@@ -1,8 +1,11 @@
-/** Follows each input of a soak test from sending to its end, across restarts, and counts what was lost or doubled. Does no I/O. */
+/**
+ * Tracks each input of a soak test from sending to completion, across restarts of the fleet's process, and counts the inputs that
+ * were lost or processed twice. Does no I/O.
+ */
 import type { FromFleet, Reading, ToFleet } from './messages.ts';
 
 const REPEATED_INPUTS = 100;
-const COMPLETIONS_KEPT = 500_000; // twice as many at most, which bounds the memory of a run of days
+const COMPLETIONS_KEPT = 500_000; // per generation, of which two are kept; bounds memory in a run of days
 
 export interface InputCounts {
   sent: number;
@@ -17,23 +20,23 @@ export interface InputCounts {
 interface OpenInput {
   readonly sentAt: number;
   id: string | null;
-  /** It was open during a kill, so its latency says nothing. */
+  /** The input was open during a kill, so its latency is not representative. */
   wasInterrupted: boolean;
 }
 
 export class Accounts {
   readonly counts: InputCounts = { sent: 0, completed: 0, failed: 0, expired: 0, refused: 0, lost: 0, doubled: 0 };
   firstRefusal: string | null = null;
-  /** Sent, and not yet durable. */
+  /** The number of inputs that were sent and are not yet durable. */
   unaccepted = 0;
-  /** In milliseconds. The caller empties it. */
+  /** The latencies of completed inputs, in milliseconds. The caller empties the array. */
   readonly latencies: number[] = [];
-  /** By agent: the completions that were reported as durable. */
+  /** The number of completions that the fleet reported as durable, by agent. */
   readonly committed: Map<string, number> = new Map();
   readonly #open = new Map<number, OpenInput>();
-  /** The ids of the inputs that were accepted last. */
+  /** The message ids of the most recently accepted inputs, by input number. */
   readonly #recent = new Map<number, string>();
-  /** Accepted inputs that were sent again, with the id that the answer must have. */
+  /** Accepted inputs that were sent again to test idempotency, with the message id that the reply must have. */
   #repeats = new Map<number, string>();
   #completions: [Set<string>, Set<string>] = [new Set(), new Set()];
   #forgotten = 0;
@@ -42,7 +45,7 @@ export class Accounts {
     return this.#open.size;
   }
 
-  /** Completions that were reported as durable, and that the store has not counted. */
+  /** The number of completions that were reported as durable, but are missing from the store's counts. */
   get forgotten(): number {
     return this.#forgotten;
   }
@@ -58,7 +61,10 @@ export class Accounts {
     return { do: 'send', input };
   }
 
-  /** What a new process must be told. The last accepted inputs are sent again, as by a caller that missed the answer. */
+  /**
+   * The requests for a restarted process. Open inputs are sent or awaited again, and the most recently accepted ones are resent,
+   * as by a caller that missed the reply.
+   */
   afterRestart(now: number): ToFleet[] {
     const open = [...this.#open].map(([input, one]): ToFleet => {
       one.wasInterrupted = true;
@@ -72,7 +78,7 @@ export class Accounts {
     return [...this.#repeats.keys()].map((input) => ({ do: 'send', input }));
   }
 
-  /** Returns what to tell the process in reply. */
+  /** Records a message from the fleet's process. Returns the request to send in reply, if any. */
   receive(message: FromFleet, now: number): ToFleet | null {
     if (message.is === 'committed') this.#committed(message.agent, message.id);
     if (message.is !== 'accepted' && message.is !== 'refused' && message.is !== 'ended') return null;
@@ -103,7 +109,10 @@ export class Accounts {
     return { do: 'await', input, id: message.id, ageMs: now - open.sentAt };
   }
 
-  /** `reported`: a copy of `committed` from before the reading was requested. */
+  /**
+   * Compares the reported completions with the store's counts. `reported` must be a copy of `committed` from before the reading
+   * was requested.
+   */
   reconcile(reported: ReadonlyMap<string, number>, { done }: Pick<Reading, 'done'>): void {
     const missing = done.reduce((sum, [agent, count]) => sum + Math.max(0, (reported.get(agent) ?? 0) - count), 0);
     this.#forgotten = Math.max(this.#forgotten, missing);

@@ -1,4 +1,7 @@
-/** The process that runs the fleet during `skein soak`. Only it loads the user's code, and it keeps nothing for an input that has ended. */
+/**
+ * The child process that runs the fleet during `skein soak`. Only this process loads the user's code. It keeps no state for
+ * finished inputs, so that the test itself does not look like a leak.
+ */
 import { readdirSync } from 'node:fs';
 import type {
   FleetDefinition,
@@ -17,7 +20,8 @@ import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
 const GENERATED = 1_000;
 const DRAIN_MS = 2_000;
 
-const tell = (message: FromFleet): void => void process.send!(message, () => {}); // a closed channel ends the process below
+// Send errors are ignored: the `disconnect` handler exits.
+const tell = (message: FromFleet): void => void process.send!(message, () => {});
 
 process.on('disconnect', () => process.exit(1));
 process.on('unhandledRejection', (error) =>
@@ -38,7 +42,8 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    // The project may have an earlier release, which has no topics and refuses the option.
+    // Disable topics, so that the test cannot reach real ones. The project may use an earlier Skein release, which has no topics
+    // and rejects the option.
     const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
     serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
@@ -96,7 +101,7 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
     queued: sum(({ waiting }) => waiting),
     running: sum(({ running }) => running),
     suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
-    // The list is one page, and the counts leave out what a policy refused.
+    // Either count can be too low: the list is only one page, and the agents' counts omit policy denials.
     deadLetters: Math.max(
       letters.length,
       sum(({ given_up: count }) => count),

@@ -1,4 +1,7 @@
-/** One life of the process that runs the fleet under test. */
+/**
+ * Starts and controls one instance of the child process that runs the fleet during `skein soak`. Each restart creates a new
+ * instance.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { extname, join } from 'node:path';
@@ -9,12 +12,12 @@ export const OUTPUT_FILE = 'output.log';
 const ANSWER_MS = 60_000;
 const CLOSE_MS = 10_000;
 
-/** The process ended or stopped answering by itself. */
+/** The process exited or stopped answering, without having been killed by the test. */
 export class ProcessGone extends Error {}
 
 export class FleetProcess {
   readonly #child: ChildProcess;
-  /** Resolves with how it ended. */
+  /** Resolves with a description of how the process ended. */
   readonly #ended: Promise<string>;
   #waiter: ((answer: FromFleet | ProcessGone) => void) | null = null;
   #gone: ProcessGone | null = null;
@@ -48,7 +51,9 @@ export class FleetProcess {
     });
   }
 
-  /** The fleet's name. Call it immediately after the constructor. */
+  /**
+   * Waits until the fleet is up, and returns its name. Call it immediately after the constructor, or the message may be missed.
+   */
   async opened(): Promise<Outcome<string>> {
     const answer = await this.#answer<'up' | 'unusable'>();
     return answer.is === 'up' ? { ok: true, value: answer.fleet } : { ok: false, problem: answer.problem };
@@ -59,7 +64,7 @@ export class FleetProcess {
   }
 
   tell(request: ToFleet): void {
-    this.#child.send(request, () => {}); // if the process is gone, its exit says so
+    this.#child.send(request, () => {}); // if the process is gone, its exit event reports that
   }
 
   async measure(): Promise<Reading> {
@@ -67,7 +72,7 @@ export class FleetProcess {
     return (await this.#answer<'measured'>()).reading;
   }
 
-  /** Messages that it had sent and that have not been received are dropped, as a caller's connection would be. */
+  /** Kills the process. Its undelivered messages are dropped, as they would be on a caller's broken connection. */
   async kill(): Promise<void> {
     this.#child.removeAllListeners('message');
     this.#child.kill('SIGKILL');

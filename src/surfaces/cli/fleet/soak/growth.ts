@@ -1,11 +1,11 @@
-/** Decides from the samples of one process whether its memory, handles or backlog keep growing. Pure. */
+/** Decides from the samples of a soak test whether the fleet's memory, handles or backlog keep growing. Does no I/O. */
 
 export interface Sample {
-  /** Since the run began. */
+  /** The time since the run began. */
   readonly seconds: number;
-  /** The number of kills before it. */
+  /** The number of kills before this sample. */
   readonly restarts: number;
-  /** The inputs that had been sent. */
+  /** The number of inputs sent so far. */
   readonly inputs: number;
   readonly heapBytes: number;
   readonly rssBytes: number;
@@ -15,7 +15,7 @@ export interface Sample {
   readonly running: number;
   readonly suspended: number;
   readonly deadLetters: number;
-  /** Of the inputs that completed since the sample before, or null. */
+  /** The latency of the inputs that completed since the previous sample, or null if there were none. */
   readonly latencyMsP50: number | null;
   readonly latencyMsP95: number | null;
 }
@@ -30,13 +30,13 @@ export interface Trend {
 }
 
 export interface Growth {
-  /** The judged part of the run. */
+  /** The duration and the number of inputs of the judged part of the run. */
   readonly seconds: number;
   readonly inputs: number;
   readonly trends: readonly Trend[];
 }
 
-/** The least that the judged part must have. */
+/** The minimum duration and number of inputs that the judged part needs for a verdict. */
 export interface Minimum {
   readonly seconds: number;
   readonly inputs: number;
@@ -48,12 +48,12 @@ const HEAP_TOLERANCE = 2_000_000; // compiled code and buffer pools
 const KEY_CACHE = { bytesPerInput: 250, bytesMax: 3_000_000 } as const; // the host's cache of idempotency keys
 const HANDLES_TOLERANCE = 8;
 const BACKLOG_TOLERANCE = 10;
-const BYTES_PER_OPEN_MESSAGE = 8_000; // in Skein and in the test's own waiter
+const BYTES_PER_OPEN_MESSAGE = 8_000; // held by Skein and by the test's own wait for the result
 const STEP_SHARE_MIN = 0.1;
 
 /**
- * Judges the last process, without the first third of its samples. A measure grows if its floor rises in every quarter, so a
- * sawtooth, a single step and a cache that has filled do not. Null if the run was too short.
+ * Judges the samples since the last restart, without the first third, which is warm-up. A measure grows if its floor rises in
+ * every quarter, which excludes a sawtooth, a single step and a cache that has filled. Returns null if the run was too short.
  */
 export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIMUM): Growth | null {
   const life = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);

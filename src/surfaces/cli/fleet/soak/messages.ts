@@ -3,13 +3,13 @@ import type { Problem } from '../../../../platform/index.ts';
 
 export interface SoakTarget {
   readonly file: string;
-  /** The file of sample inputs. Null: they are generated. */
+  /** The file of sample inputs, or null to generate them. */
   readonly input: string | null;
   readonly home: string;
 }
 
 export type ToFleet =
-  /** The same number is always the same data under the same idempotency key. */
+  /** An input number always maps to the same data and the same idempotency key. */
   | { readonly do: 'send'; readonly input: number }
   | { readonly do: 'await'; readonly input: number; readonly id: string; readonly ageMs: number }
   | { readonly do: 'measure' | 'close' };
@@ -27,7 +27,7 @@ export interface Reading {
   readonly deadLetters: number;
   readonly firstDeadLetter: string | null;
   readonly outputs: number;
-  /** By agent: the completed messages that the store counts. */
+  /** The number of completed messages according to the store, by agent. */
   readonly done: readonly (readonly [agent: string, count: number])[];
 }
 
@@ -36,8 +36,8 @@ export type FromFleet =
   | { readonly is: 'unusable'; readonly problem: Problem }
   | { readonly is: 'accepted'; readonly input: number; readonly id: string }
   | { readonly is: 'refused'; readonly input: number; readonly detail: string }
-  /** `expired`: it ended, but `keepResultsMs` has removed how. */
+  /** `expired` means that the input ended, but its result was removed after `keepResultsMs`. */
   | { readonly is: 'ended'; readonly input: number; readonly how: 'completed' | 'failed' | 'expired' | 'lost' }
-  /** An agent's completion of any message is durable. */
+  /** An agent's completion of a message, whether an input or an emitted one, has become durable. */
   | { readonly is: 'committed'; readonly agent: string; readonly id: string }
   | { readonly is: 'measured'; readonly reading: Reading };
