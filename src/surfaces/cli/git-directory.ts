@@ -1,4 +1,7 @@
-/** Tells a directory in which only fleets can work from one in which git has a problem. */
+/**
+ * Detects whether the working directory is outside any git repository. There, commands fall back to fleets instead of reporting a
+ * git error.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Surface } from '../shared/surface.ts';

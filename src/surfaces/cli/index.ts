@@ -1,4 +1,7 @@
-/** What other programs may use of the command line: calling it with their own surface, and the documents it writes. */
+/**
+ * The CLI's exports for other programs: `main`, which runs a command on a caller's `Surface` (streams, clock and signals), and
+ * the schemas of the JSON output.
+ */
 export { main } from './main.ts';
 export { processSurface } from './process.ts';
 export { meshPage } from '../report/mesh-page.ts';

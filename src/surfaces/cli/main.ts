@@ -15,7 +15,7 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   }
   if (['version', '--version', '-V', '-v'].includes(name)) {
     const { skein, node, platform } = surface.versions;
-    // Plain text even when piped: `$(skein --version)` is what people write; --json gives the document.
+    // Plain text even when piped, because scripts use `$(skein --version)`. `--json` prints the document.
     surface.stdout.write(
       rest.includes('--json') ? `${JSON.stringify({ schema: 'skein.version.v1', skein, node, platform })}\n` : `${skein}\n`,
     );
@@ -61,7 +61,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ENOTDIR: OCCUPIED,
 };
 
-/** A file system error that the user can fix. Null for any other error, which may be a bug in Skein. */
+/** Converts a file system error that the user can fix. Returns null for any other error, which may be a bug in Skein. */
 function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
   const next = REMEDIES[code];
   if (next === undefined || path === undefined) return null;

@@ -1,4 +1,4 @@
-/** The life cycle of the fleet under `skein up`: start, reload and stop, one at a time. */
+/** Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are serialized in a queue. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
@@ -9,9 +9,9 @@ import type { EventLog } from './event-log.ts';
 import { loadedFiles } from './load.ts';
 import { FileWatcher } from './watch.ts';
 
-const SAME_SIGNAL_MS = 50; // npm forwards the Ctrl-C that its child has received already
+const SAME_SIGNAL_MS = 50; // a signal this soon is a duplicate: npm forwards the Ctrl-C that its child has already received
 const CLOSE_MS = 1_000;
-const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200]; // a command such as `skein approve` holds a stopped fleet's store for a moment
+const [OPEN_ATTEMPTS, IN_USE_MS] = [5, 200]; // a command such as `skein approve` briefly locks a stopped fleet's store
 
 interface SupervisorOptions {
   readonly home: string;
@@ -125,7 +125,10 @@ export class Supervisor {
   }
 }
 
-/** By shape: the fleet's file may have loaded another copy of this package. A database that is down is `busy` too. */
+/**
+ * Whether another process has locked the store. Tests `code` instead of the class, because the fleet's file may have loaded
+ * another copy of Skein. An unreachable PostgreSQL also has the code `busy`, and is excluded.
+ */
 function isInUse(error: unknown): boolean {
   return (error as { readonly code?: string } | null)?.code === 'busy' && !messageOf(error).includes('PostgreSQL');
 }

@@ -1,7 +1,7 @@
-/** Reads a configuration file as editors and shells save it. */
+/** Reads a configuration file in any of the encodings that editors and shells commonly write. */
 import { readFileSync } from 'node:fs';
 
-/** UTF-8 or UTF-16, without the byte order mark, and with `\n` as the only line ending. */
+/** Decodes UTF-8 or UTF-16, drops the byte order mark, and normalizes line endings to `\n`. */
 export function readText(path: string): string {
   const bytes = readFileSync(path);
   const [first, second] = bytes;

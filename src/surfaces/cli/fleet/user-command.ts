@@ -14,7 +14,7 @@ import { operateOnHistory } from '../deployment.ts';
 export interface FleetResults<T> {
   readonly user: string;
   readonly fleets: readonly (T & { readonly fleet: string })[];
-  /** Of all fleets, and the fleets that could not be asked. */
+  /** What could not be reached within each fleet, and the fleets that could not be reached at all. */
   readonly unreached: readonly string[];
 }
 

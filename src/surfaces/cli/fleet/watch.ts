@@ -2,7 +2,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-const QUIET_MS = 100; // one save causes several events
+const QUIET_MS = 100; // debounce, because one save causes several events
 
 export class FileWatcher {
   readonly #onChange: () => void;
@@ -14,7 +14,10 @@ export class FileWatcher {
     this.#onChange = onChange;
   }
 
-  /** With `neighbours`, any source file beside them counts too: a missing import may be about to be created. */
+  /**
+   * Sets the files to watch. With `neighbours`, any source file in their directories counts too, because a missing import may be
+   * about to be created.
+   */
   follow(files: readonly string[], neighbours: boolean): void {
     this.#matters = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
     for (const directory of new Set(files.map((file) => dirname(file)))) {

@@ -1,4 +1,6 @@
-/** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
+/**
+ * Issues the order behind `skein halt`, `reduce` and `freeze`, and reports how each host responded. Also lists the active halts.
+ */
 import { resolve } from 'node:path';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
 import { participantName } from '../../../operations/halt-text.ts';
@@ -15,24 +17,31 @@ import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
-const NAMES_MAX = 20; // a line that can be read; the document has all
+const NAMES_MAX = 20; // keeps the line readable; the JSON document lists all
 
 export type Level = HaltReport['level'];
 
-/** The file of `--key`; null = the repository's own key. What loosens asks for it each time: no open terminal is enough. */
+/**
+ * The path given with `--key`, or null for the state directory's own key. `SKEIN_OPERATOR_KEY` is not used, because a personal
+ * key must be named each time to relax a restriction.
+ */
 export function keyOf(flags: Parsed, surface: Surface): string | null {
   const path = flags.text('key');
   return path === null ? null : resolve(surface.cwd, path);
 }
 
-/** Whose halt it is. Halting asks for nothing. */
+/** The key that signs a halt. Halting needs no confirmation, so this defaults to `SKEIN_OPERATOR_KEY`. */
 export function haltingKeyOf(flags: Parsed, surface: Surface): string | null {
-  // The personal key of whoever started a server does not sign for its users, and its passphrase prompt must not delay a halt.
+  // `SKEIN_ON_BEHALF_OF` means that a server runs this command for a user. The personal key of the server's owner must not sign
+  // for that user, and its passphrase prompt must not delay a halt.
   const usual = surface.env['SKEIN_ON_BEHALF_OF'] === undefined ? surface.env['SKEIN_OPERATOR_KEY'] : undefined;
   return keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
 }
 
-/** Exit 0: everybody acknowledged, or nobody was there to. 1: somebody is listed by name, or nothing that runs has that name. */
+/**
+ * Orders the halt. Exits with 0 if every host acknowledged it or none is running, and with 1 if something did not stop or the
+ * target matches nothing.
+ */
 export async function order(level: Level, flags: Parsed, surface: Surface): Promise<Reply> {
   const scope = haltScope(flags.words[0]);
   const request = { scope, level, reason: flags.text('reason') ?? '', key: haltingKeyOf(flags, surface) };
@@ -57,7 +66,10 @@ function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style):
   ];
 }
 
-/** Only running programs declare a label such as `venue/x`, so while nothing runs it cannot be called wrong. */
+/**
+ * Whether the target matches nothing that runs. `unknown` is set in that case, and lists what does run. Only running programs
+ * declare a label such as `venue/x`, so such a target is no mistake while nothing runs.
+ */
 export function isMismatch({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
 }
@@ -75,12 +87,15 @@ export async function list(flags: Parsed, surface: Surface): Promise<Reply> {
 
 export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
   const words = reason === '' ? '' : `: ${clean(reason)}`;
-  const since = at === 0 ? '' : ` since ${iso(at)}`; // nobody knows when a row was written that nobody believes
+  const since = at === 0 ? '' : ` since ${iso(at)}`; // a record that failed verification has no trusted time
   const half = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
   return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}${since} by ${clean(by)}${words}${half}`;
 }
 
-/** `nodes` counts those who were asked, if the halt is a cluster's. */
+/**
+ * Renders a halt's report. For a cluster, `nodes` is the formatted number of nodes that were asked. In the report, `fenced`
+ * counts the process groups that were killed because their host did not answer.
+ */
 export function reportText(report: HaltReport, style: Style, nodes: string | null = null): string[] {
   const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
   if (id === 'halt/pending') {
@@ -135,7 +150,7 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
   return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}${isOpen ? '' : `  (requires ${takes})`}`];
 }
 
-/** `fix-12` of `fix-12 (da1599b9580f-18)`: the rest tells two programs of one task apart. */
+/** Shortens `fix-12 (da1599b9580f-18)` to `fix-12`. The suffix only distinguishes the programs of one task. */
 function labelOf(name: string): string {
   return clean(name.replace(/ \([\da-f]+-\d+\)$/, ''));
 }

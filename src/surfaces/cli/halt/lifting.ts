@@ -1,4 +1,7 @@
-/** What `skein resume halt/N` and `skein thaw` ask before they lift a halt, and what they report. */
+/**
+ * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a report, `over` means that the halt is
+ * lifted, `still` lists the halts that remain, and `share` is the percentage of agents that restart first.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
@@ -51,7 +54,7 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
   };
   const { scope, still } = reports.at(-1)!;
   const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
-  // A run that was drained or stopped does not begin again by itself.
+  // A run that was drained or stopped does not resume by itself.
   const ofRun = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
   const next = covers === undefined ? (hasRuns ? ofRun : 'skein status') : endOf(covers);
   return [
@@ -61,7 +64,7 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
   ];
 }
 
-/** What had to stop for this halt, and how it continues. */
+/** Describes what this halt stopped, and how that work will resume. */
 async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promise<string[]> {
   const explained = await (await directory.runs()).explain('', halt.id);
   const stopped = explained.ok
@@ -79,12 +82,12 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
   ];
 }
 
-/** False for a state directory that has only flows, fleets or other hosts. They continue by themselves, and not in stages. */
+/** False for a state directory that has only flows, fleets or other hosts. Those resume by themselves, and not in stages. */
 function mayHaveRuns({ home }: DirectoryDeployment): boolean {
   return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
 }
 
-/** The agents of a live mesh answer again together. Only their programs resume in stages. */
+/** Whether the scope is part of a mesh, whose agents all resume at once. Only their programs resume in stages. */
 function isOfMesh(scope: string): boolean {
   return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
 }

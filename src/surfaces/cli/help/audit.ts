@@ -1,4 +1,4 @@
-/** The commands that verify, replay and recover recorded work. */
+/** The command table's entries for verifying, replaying and recovering recorded work. */
 import { integer } from '../../shared/flag-types.ts';
 import { HOME } from '../../shared/flags.ts';
 import { ON_CLUSTER_FLEET } from './cluster-flags.ts';

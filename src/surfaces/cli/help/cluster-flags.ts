@@ -19,7 +19,7 @@ export const ON_CLUSTER: Flags = {
   local: { type: 'boolean', help: 'Work on the state directory, even if it is the home of a cluster node' },
 };
 
-/** Those of them that cover one fleet. */
+/** For the commands that cover one fleet of a cluster. */
 export const ON_CLUSTER_FLEET: Flags = {
   ...ON_CLUSTER,
   fleet: { type: 'string', value: 'NAME', help: 'Fleet of a cluster', default: 'the only one' },

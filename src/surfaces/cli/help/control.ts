@@ -1,4 +1,4 @@
-/** The commands that stop agents and that decide what agents and operators may do. */
+/** The command table's entries for stopping agents, and for controlling what agents and operators may do. */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import { ON_CLUSTER } from './cluster-flags.ts';

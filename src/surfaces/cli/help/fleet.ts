@@ -1,4 +1,4 @@
-/** The commands that run a fleet of durable agents and talk to it. */
+/** The command table's entries for running a fleet of durable agents and interacting with it. */
 import {
   ADDRESS,
   ATTRIBUTE,

@@ -1,4 +1,7 @@
-/** The flags of the mesh commands. Their implementations read these too, and must not import the table that loads them. */
+/**
+ * The flags of the mesh commands. They are separate from the command table because the commands' implementations read them too,
+ * and importing the table would be a cycle.
+ */
 import {
   ANY_NOTATION,
   custom,
@@ -137,7 +140,7 @@ const GATHER: Flags = {
   'agree-on': { type: 'string', value: 'FIELD', help: 'gather: the quorum must agree on this field; `.` is the whole answer' },
 };
 
-/** The flags of each subcommand for a fleet's members. */
+/** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],

@@ -1,4 +1,4 @@
-/** The commands that operate a mesh. */
+/** The command table's entries for operating a mesh. */
 import { ANY_NOTATION, custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
 import { CAPABILITY, DELIVERY, FLEET, MESH_FLAGS } from './mesh-flags.ts';

@@ -1,4 +1,4 @@
-/** The commands that start, review, land and inspect runs. */
+/** The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. */
 import { REVIEW_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
 import { ACCESS, FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, READ_AS, REMOTE, RUN, YES } from '../../shared/flags.ts';

@@ -1,4 +1,6 @@
-/** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
+/**
+ * The command table's entries for memory, flows, contracts and simulation, and for the servers that other programs connect to.
+ */
 import type { FaultClass } from '../../../features/simulate/index.ts';
 import {
   ANY_NOTATION,
@@ -26,7 +28,7 @@ const EXPOSED_FLEET = {
   ...HOME,
 } as const;
 
-/** A record, so that the compiler checks the list against the simulator without help having to load it. */
+/** The fault classes. As a record, the compiler checks them against the simulator's type, without loading the simulator. */
 const FAULTS: Readonly<Record<FaultClass, true>> = {
   crash: true,
   disk: true,

@@ -79,7 +79,7 @@ export function commandHelp(name: string, command: Command, style: Style): strin
   ];
 }
 
-/** `-a, --agent SPEC` */
+/** Formats a flag's spellings and placeholder, such as `-a, --agent SPEC`. */
 export function flagLabel(name: string, { short, value }: Flag): string {
   return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` ${value}`}`;
 }

@@ -1,9 +1,13 @@
-/** Turns the decisions in a flow's ledger into the events that `skein logs` prints. Pure. */
+/**
+ * Converts the decisions in a flow's ledger into the events that `skein logs` prints. Does no I/O. In a stored decision, `took`
+ * is the type of the handled message, `said` lists the emitted types, and `gave_up` marks a dead letter unless `handed_back` is
+ * present.
+ */
 import type { RecordedDecision } from '../../../platform/host-decisions.ts';
 
 export interface FlowEvent {
   readonly fleet: string;
-  /** Its index in the ledger. */
+  /** The index of its entry in the ledger. */
   readonly entry: number;
   readonly at: number;
   readonly event:
@@ -30,7 +34,7 @@ export interface FlowEvent {
 
 type Body = RecordedDecision['body'];
 
-/** Null for a decision of the host itself, or of a fleet's system agents unless one fails. */
+/** Returns null for the host's own decisions, and for those of a fleet's system agents unless they are failures. */
 export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
   const [agent, message, type] = [textOf(body['agent']), textOf(body['message']), textOf(body['took'])];
   const [event, detail] = describe(body);

@@ -20,7 +20,7 @@ interface Tail extends FlowLedger {
   next: number;
 }
 
-/** `only`: the name of an agent, or the beginning of a message id. */
+/** Prints the last events, and with `--follow` the new ones. `only` restricts them to an agent's name or a message id prefix. */
 export async function printLogs(
   { ledgers, agents, unreadable }: FlowLogs,
   only: string | undefined,
@@ -43,7 +43,7 @@ export async function printLogs(
     }
   };
   try {
-    // One more than is shown tells whether earlier ones exist.
+    // Read one extra event to learn whether earlier ones exist.
     const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter)));
     const past = ofEach.flat().toSorted((a, b) => a.at - b.at);
     const events = past.slice(Math.max(0, past.length - last));
@@ -96,13 +96,13 @@ async function eventsIn(ledger: FlowLedger, from: number, count: number): Promis
   return partition === undefined ? events : events.map((event) => ({ ...event, partition }));
 }
 
-/** Until a signal arrives. A fleet that stops is followed on, because it may be restarting. */
+/** Prints new events until a signal arrives. It continues when a fleet stops, because the fleet may be restarting. */
 async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent[]) => void, surface: Surface): Promise<void> {
   const ended = Promise.withResolvers<void>();
   const stopListening = surface.onSignal(() => ended.resolve());
   const poll = async (): Promise<void> => {
     for (const tail of tails) {
-      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot hold the loop
+      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot keep this loop running
       for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
     }

@@ -1,4 +1,7 @@
-/** The text of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's memory and shard are part of the fleet. */
+/**
+ * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own memory and shard are
+ * not listed separately.
+ */
 import { FLOW_HOST, fleetOfHost } from '../../../operations/host-names.ts';
 import type { Attention, HostRow, HostsStatus } from '../../../operations/index.ts';
 import { type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
@@ -30,7 +33,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
   ].flatMap((lines, i) => (i === 0 || lines.length === 0 ? lines : ['', ...lines]));
 }
 
-/** What several hosts of one fleet report alike is shown once. */
+/** Lists what needs attention. Identical reports from several hosts of one fleet are shown once. */
 export function attentionLines(attention: readonly Attention[], fleets: readonly string[], style: Style): string[] {
   if (attention.length === 0) return ['nothing needs attention'];
   const named = (text: string): string =>

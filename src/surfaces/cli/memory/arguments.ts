@@ -2,7 +2,7 @@
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 
-/** Subcommands that are not listed take any number. */
+/** The maximum number of arguments of each subcommand. Those that are not listed take any number. */
 const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   stats: 0,
   scopes: 0,
@@ -24,7 +24,7 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   agreement: 1,
 };
 
-/** Flags that are not listed apply to every subcommand. */
+/** The subcommands that accept each flag. Flags that are not listed apply to every subcommand. */
 const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   tag: ['learn', 'recall', 'import', 'export'],
   fact: ['learn'],
@@ -53,7 +53,7 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
   force: ['export'],
 };
 
-/** Of those that only some subcommands have. */
+/** The subcommand-specific flags that are on the command line. */
 export function givenFlags(flags: Parsed): string[] {
   return Object.keys(FLAG_USERS).filter((name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0);
 }

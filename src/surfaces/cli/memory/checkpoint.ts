@@ -1,4 +1,6 @@
-/** `skein memory checkpoint`: one word that says what is here, and whether another place holds the same. */
+/**
+ * `skein memory checkpoint`: prints a signed digest of a scope's state, or compares this replica with another replica's digest.
+ */
 import type { MemoryOptions } from '../../../features/memory/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';

@@ -17,7 +17,7 @@ export interface SoakOptions extends SoakTarget {
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
   readonly seconds: number;
-  /** Inputs a second. */
+  /** Inputs per second. */
   readonly rate: number;
   readonly kills: number;
   /** Ends the run early. */
@@ -30,18 +30,18 @@ export interface SoakRun {
   readonly fleet: string;
   readonly seconds: number;
   readonly kills: number;
-  /** `open`: stored, and not ended when the run stopped. */
+  /** `open` counts the inputs that had not ended when the run stopped. */
   readonly inputs: InputCounts & { readonly open: number };
   readonly forgottenCompletions: number;
   readonly firstRefusal: string | null;
-  /** Null if the process never answered. */
+  /** The last reading, or null if the process never answered. */
   readonly last: Reading | null;
   readonly samples: readonly Sample[];
   /** Why the run could not continue, or null. */
   readonly stopped: { readonly kind: 'crash' | 'backlog'; readonly detail: string } | null;
 }
 
-/** Fails if the fleet or the inputs cannot be used. */
+/** Runs the soak test. The outcome is a failure only if the fleet or its inputs cannot be used. */
 export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
   const soak = new Soak(options);
   try {
@@ -113,7 +113,10 @@ class Soak {
     return Math.round(performance.now() - this.#began) / 1000;
   }
 
-  /** A restart clears any leak, so the kills are in the first third and one process runs for the rest. Restarts stop the clock. */
+  /**
+   * Sends inputs, takes samples and kills the process on schedule. A restart would hide a leak, so all kills happen in the first
+   * third. The schedule pauses during a restart.
+   */
   async #load(): Promise<SoakRun['stopped']> {
     const { seconds, rate, kills } = this.#options;
     const accounts = this.#accounts;
@@ -142,7 +145,7 @@ class Soak {
   }
 
   async #restart(): Promise<void> {
-    // Within the next few milliseconds, so that the last input is at a different stage each time.
+    // Vary the delay by a few milliseconds, so that each kill finds the last input at a different stage.
     await sleep(this.#kills % 8);
     await this.#process.kill();
     this.#kills += 1;

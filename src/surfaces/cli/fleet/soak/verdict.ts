@@ -1,4 +1,4 @@
-/** Turns a soak run into its findings and its verdict. Pure. */
+/** Derives the findings and the verdict of `skein soak` from the measurements of a run. Does no I/O. */
 import { plural } from '../../../shared/terminal.ts';
 import { type Growth, judgeGrowth, type Minimum, riseOf, type Trend } from './growth.ts';
 import type { SoakRun } from './run.ts';
@@ -44,7 +44,7 @@ export function amountOf(measure: Trend['measure'], value: number): string {
   return measure === 'memory' ? `${(value / 1e6).toFixed(1)} MB` : String(value);
 }
 
-/** The floors are three quarters of the judged part apart. */
+/** Each floor is the minimum of one quarter, so the first and the last are about three quarters of the judged inputs apart. */
 function describeGrowth({ measure, floors }: Trend, { inputs }: Growth): string {
   const each = riseOf(floors) / (0.75 * inputs);
   const rate = measure === 'memory' ? `${Math.round(each)} bytes` : each.toPrecision(2);

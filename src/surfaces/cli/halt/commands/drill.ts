@@ -1,4 +1,7 @@
-/** `skein drill`: a rehearsed halt of programs of its own, each step with its time. Exit 1 when one was late or wrong. */
+/**
+ * `skein drill`: tests halting on processes that it starts itself, and times each step. Exits with 1 if a step failed or was too
+ * slow.
+ */
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';

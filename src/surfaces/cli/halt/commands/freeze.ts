@@ -1,4 +1,4 @@
-/** `skein freeze`: no new work; work in hand finishes and lands, the state is kept, and nothing starts before the thaw. */
+/** `skein freeze`: lets running work finish and land, and starts nothing new until `skein thaw`. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { order } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';

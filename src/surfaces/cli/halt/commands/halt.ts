@@ -1,4 +1,4 @@
-/** `skein halt`: everything of a run, or of this repository, stops at once and stays stopped until it is resumed by name. */
+/** `skein halt`: stops the target immediately, and keeps it stopped until `skein resume halt/N` lifts the halt. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { list, order } from '../halting.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';

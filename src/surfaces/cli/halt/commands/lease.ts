@@ -1,4 +1,7 @@
-/** `skein lease`: the halts of another machine hold here too, and nothing runs here for longer than two seconds without hearing from it. */
+/**
+ * `skein lease`: applies another machine's halts to this one. Work here needs a lease that the other machine keeps renewing, so
+ * it stops within two seconds of a halt or a lost connection.
+ */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { NatsLeases } from '../../../../platform/index.ts';
@@ -15,7 +18,8 @@ const FOLLOW = "skein lease follow 'ssh HOST skein lease serve --home /path/of/r
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [what = 'nothing', where] = flags.words;
-  const json = what !== 'serve' && wantsJson(surface, flags.on('json')); // its stdout belongs to the other end, which shows the words
+  // The stdout of `serve` carries the protocol to the follower.
+  const json = what !== 'serve' && wantsJson(surface, flags.on('json'));
   const wrong = (why: string): Error => failure('usage', why, FOLLOW);
   if (!['follow', 'serve', 'end'].includes(what)) throw wrong(`skein lease takes follow, serve or end, not ${what}`);
   const nats = flags.text('nats');
@@ -26,7 +30,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
     const here = unwrap(await openState(flags, surface, { create: what === 'follow' }));
     home = here.home;
   } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
-    throw wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
+    throw wrong(`${home} does not exist`); // leases from a directory that no one halts would give false safety
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
   if (what === 'serve' && nats !== null) {
@@ -51,6 +55,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
     const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
     const refused = await refusalToLoosen(flags, surface, loosens);
     if (refused !== null) throw new ProblemError(refused);
+    // `over` is false while the confirmations of other operators are still needed.
     const { refusal, over } = endFollowing(home, keyOf(flags, surface));
     if (refusal !== null) {
       const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;

@@ -1,4 +1,4 @@
-/** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
+/** `skein operators`: shows and changes the keys that may halt, and how many operators must agree to lift a halt. */
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
@@ -21,7 +21,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     const [path] = words;
     if (path === undefined)
       throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
-    const { operatorKey } = await import('../../../../platform/index.ts'); // on whatever machine its owner sits at
+    // Needs no deployment, so it works on the operator's own machine.
+    const { operatorKey } = await import('../../../../platform/index.ts');
     const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
@@ -42,7 +43,7 @@ function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsRep
   const people = operators.filter(({ role }) => role !== HALTS_ONLY);
   const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
   const width = Math.max(...named.map(({ name }) => name.length));
-  // Never shortened: a key is there to be copied.
+  // Keys are never truncated, so that they can be copied.
   const rows = named.map(
     ({ name, publicKey: key, you }) =>
       `${style.paint('strong', name.padEnd(width))}  ${key === ANY_KEY ? 'anyone who can write to the database' : key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,

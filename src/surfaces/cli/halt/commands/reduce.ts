@@ -1,4 +1,7 @@
-/** `skein reduce`: only what makes smaller what is in flight; of a run, work in hand finishes and no new agent starts. */
+/**
+ * `skein reduce`: drains the target. Only operations that reduce the work in flight are allowed, so a run finishes its current
+ * work and starts no new agent.
+ */
 import type { Parsed } from '../../../shared/flags.ts';
 import { order } from '../halting.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';

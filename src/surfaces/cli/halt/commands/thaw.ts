@@ -1,4 +1,4 @@
-/** `skein thaw`: ends the freezes of a run or of this repository. Halts stay. */
+/** `skein thaw`: lifts the freezes of a target. Other halts stay in force. */
 import { haltScope, thaw } from '../../../../operations/halts.ts';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
