@@ -1,7 +1,7 @@
 /**
- * How this process finds the modules beside a module. Node asks the disk and package.json about each one that is imported, two fifths of
- * the time it takes to load it. Where a neighbour with its whole name is, and what it is, follows from that name; only our own files
- * are found so, and those that can be nothing but modules.
+ * A resolve hook that speeds up startup. For each import, Node checks the file system and package.json, which takes about 40 % of
+ * a module's load time. For a relative import with a file extension, the URL and the format follow from the specifier alone. The
+ * shortcut applies only to Skein's own files and to `.mjs` files, which are always ES modules.
  */
 import { registerHooks } from 'node:module';
 

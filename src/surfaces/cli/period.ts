@@ -1,10 +1,10 @@
-/** Reads `--since` and `--until`. */
+/** Reads `--since` and `--until` as an age or an absolute time, for the commands that cover a period of history. */
 import { parseAge } from '../../operations/age.ts';
 import type { Period } from '../../operations/ledger/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { type Parsed, usage } from '../shared/flags.ts';
 
-/** A time without a zone has two readings, local time and UTC. */
+/** The zone is required, because a time without one could mean local time or UTC. */
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 export function periodOf(flags: Parsed, now: number, example: string): Outcome<Period> {

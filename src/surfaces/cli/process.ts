@@ -1,4 +1,7 @@
-/** The surface of a real process: its streams, signals and clock; the runs are loaded when a verb first asks for them. */
+/**
+ * Runs the CLI in a real process. It builds the `Surface` (streams, signals and clock) that commands use, and loads the code for
+ * runs only when a command first needs it.
+ */
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import type { OpenFleet } from '../../operations/repo/index.ts';
@@ -8,7 +11,7 @@ import type { Surface, Terminal } from '../shared/surface.ts';
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 function terminal(stream: NodeJS.WriteStream): Terminal {
-  // A reader that went away (`skein run | head`) ends the output, not the run.
+  // If the reader goes away, as in `skein run | head`, the output ends but the run continues.
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error;
   });
@@ -25,7 +28,7 @@ function terminal(stream: NodeJS.WriteStream): Terminal {
   };
 }
 
-/** What this process offers a verb; the runs are the runtime's unless somebody brings their own. */
+/** The `Surface` of this process. `openFleet` replaces the default way of opening a repository's runs. */
 export function processSurface(openFleet?: OpenFleet): Surface {
   const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string };
   return {
@@ -41,7 +44,8 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     async ask(question) {
       if (!process.stdin.isTTY || !process.stderr.isTTY) return null;
       const lines = createInterface({ input: process.stdin, output: process.stderr });
-      const gone = new Promise<string>((resolve) => lines.on('close', () => resolve(''))); // left by ctrl-c or ctrl-d: no
+      // Ctrl-C or Ctrl-D gives an empty answer, which means no.
+      const gone = new Promise<string>((resolve) => lines.on('close', () => resolve('')));
       try {
         return await Promise.race([lines.question(question), gone]);
       } finally {
@@ -54,7 +58,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     },
     onSignal: (listener) => {
       for (const signal of STOP_SIGNALS) process.on(signal, listener);
-      // Deferred, so that a command that returns now hands over to `start` without a moment in which a signal kills the process.
+      // Removal is deferred until `start` has installed its own listeners, so that a signal cannot kill the process in between.
       return () =>
         void setImmediate(() => {
           for (const signal of STOP_SIGNALS) process.off(signal, listener);
@@ -63,16 +67,16 @@ export function processSurface(openFleet?: OpenFleet): Surface {
   };
 }
 
-/** One call of `skein` as this whole process. */
+/** Runs the command in `process.argv`, and exits the process with its code. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
-  // A program that brings its own runs has done work that a restart would repeat.
+  // A program that passes its own `openFleet` has already done work that a restart would repeat.
   if (process.argv[2] === 'watch' && openFleet === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
   const surface = processSurface(openFleet);
   if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
     (await import('./young-generation.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
-  // What is still open then (a reader of a socket, a worker) must not keep a finished command alive.
+  // Flush the output and exit explicitly, so that an open socket or worker cannot keep a finished command alive.
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve));
   process.exit(code);
 }

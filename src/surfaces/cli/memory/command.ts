@@ -1,4 +1,4 @@
-/** `skein memory`: selects the memory and runs a subcommand on it. */
+/** `skein memory`: selects one of the state directory's memories and dispatches to a subcommand. */
 import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
 import {
@@ -70,7 +70,7 @@ const OTHERS = [
   'vote',
   'agreement',
 ];
-/** These begin a memory where there is none. */
+/** These subcommands create a memory if there is none. */
 const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -88,7 +88,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   };
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   if (socket !== null) return inAttempt(socket, flags, say);
-  // A named directory without state has no memories, and `forget --all` says that it deleted none.
+  // `create` accepts a named directory without state, which then simply has no memories. `forget` does so only with `--all`.
   const found = unwrap(
     homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
   );
@@ -157,7 +157,7 @@ async function run(
         ? []
         : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
     ]);
-  // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  // Imports into a fleet's memory default to the scope `universal`, because its agents cannot see the user's private scope.
   if (action === 'import' || action === 'export') {
     const defaultScope = isOfFleet(target) ? 'universal' : 'agent';
     const context = { words, flags, surface, say: sayWithHost, agent: personAgent(options.realm), defaultScope };

@@ -54,7 +54,7 @@ export async function conflicts(
 }
 
 const TAKES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
-/** What people and scripts say for a choice that does not exist. */
+/** Words that users and scripts give in place of a valid choice. They must not be stored as the corrected text. */
 const MISTAKEN =
   /^(ours|theirs|mine|latest|newer|older|oldest|first|second|last|left|right|all|none|neither|keep|skip|null|undefined|(keep|take|side) \S+|#\d\d?|\d\d?[.),]|\[object object\])$/;
 const DECISION_MS = 120_000;
@@ -67,7 +67,7 @@ export async function settle(
 ): Promise<Outcome<ExitCode>> {
   const [begin = '', ...rest] = words;
   const text = flags.text('text');
-  // Unquoted words are a text, unless they start with a choice.
+  // Several unquoted words form the corrected text, unless the first is a choice, after which nothing may follow.
   const extra =
     text === null ? (/^\d+$/.test(rest[0] ?? '') || takeOf(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
   if (extra !== undefined)
@@ -99,7 +99,7 @@ export async function settle(
   );
 }
 
-/** The verdict, or what is wrong with the choice. A word that looks like a mistaken choice is not taken for the corrected text. */
+/** Returns the verdict, or an error message. A word that looks like a mistaken choice is not taken as the corrected text. */
 function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict | string {
   const choices = `choose a resolution: 1 to ${sides.length}, ${TAKES.join(', ')}, or the corrected text`;
   const word = choice.trim().toLowerCase();
@@ -112,10 +112,14 @@ function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict |
 }
 
 function takeOf(word: string): (typeof TAKES)[number] | undefined {
-  return TAKES.find((each) => each === word.toLowerCase()); // questions offer `Local`
+  // The question of a conflict offers capitalized choices, such as `Local`.
+  return TAKES.find((each) => each === word.toLowerCase());
 }
 
-/** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to leave it open. */
+/**
+ * Resolves a conflict with the `--on-conflict` command. The command reads the conflict as JSON on stdin and prints a choice as
+ * for `resolve`, or nothing to leave it open. Returns whether it was resolved.
+ */
 export async function decided(
   opened: Pick<MemoryAccess, 'resolve'>,
   conflict: memory.Conflict,

@@ -48,7 +48,7 @@ export async function asMember(action: string, target: Target, context: Context)
   );
 }
 
-/** Keeps the memory open, and so lets it vote, until a signal arrives. */
+/** Keeps the memory open until a signal arrives, so that it takes part in the group's votes. */
 async function vote(target: Target, protocol: string, { surface, say }: Context): Promise<Outcome<ExitCode>> {
   await refuseIfOpen(target, 'vote');
   const ended = Promise.withResolvers<Error | null>();

@@ -7,7 +7,7 @@ import { clean, plural } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import type { Say } from './output.ts';
 
-const STEP_MS = 30_000; // a request to a program that has the memory open has a time limit
+const STEP_MS = 30_000; // works in steps, because a request to a program that has the memory open can time out
 
 /** Exits with 1 if a memory is left without a vector. */
 export async function embed(

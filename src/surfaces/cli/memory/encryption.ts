@@ -1,4 +1,7 @@
-/** `skein memory card | encrypt | revoke`: who reads a memory, on whatever machine it lies. */
+/**
+ * `skein memory card | encrypt | revoke`: manages end-to-end encrypted scopes. Members can read such a scope, and relays only
+ * store it. A scope that replicas share is a federation, and `sealed` marks an encrypted one.
+ */
 import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
 import { wholeScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -7,7 +10,7 @@ import type { ExitCode } from '../../shared/surface.ts';
 import { plural, symbol } from '../../shared/terminal.ts';
 import type { Say } from './output.ts';
 
-/** What others need to let this memory in. */
+/** Prints this replica's card: the public identity with which others add it to a scope. */
 export async function card(
   opened: MemoryAccess,
   _words: readonly string[],
@@ -18,7 +21,7 @@ export async function card(
   return { ok: true, value: say({ schema: 'skein.memory-card.v1', card: word }, () => [word]) };
 }
 
-/** Founds a scope that its members alone read, or lets more of them into it. */
+/** Creates an encrypted scope, or adds members and relays to an existing one. */
 export async function encrypt(
   opened: MemoryAccess,
   words: readonly string[],
@@ -56,7 +59,7 @@ export async function encrypt(
   };
 }
 
-/** From now on somebody reads nothing that is written. */
+/** Removes a member, which cannot read anything that is written afterwards. */
 export async function revoke(
   opened: MemoryAccess,
   words: readonly string[],

@@ -8,7 +8,9 @@ import { runLine } from './forget.ts';
 import type { Say } from './output.ts';
 import { openError, type Target } from './targets.ts';
 
-/** Deletes nothing if one of them is open. `ofRuns`: earlier runs must not be learned again. */
+/**
+ * Deletes nothing if one of the memories is open. With `ofRuns`, it also marks earlier runs so that they are not learned again.
+ */
 export async function forgetAll(home: string, targets: readonly Target[], ofRuns: boolean, say: Say): Promise<ExitCode> {
   const open = targets.find(({ stored }) => stored !== null && stored.pid !== null);
   if (open !== undefined) throw openError(open, 'forget --all');

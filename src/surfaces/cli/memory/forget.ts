@@ -1,4 +1,7 @@
-/** `skein memory forget ID...` erases memories wherever the state directory has them; `forget --scope` removes a private scope. */
+/**
+ * `skein memory forget`: erases memories by id or by end user from every memory of the state directory, or removes another
+ * agent's private scope.
+ */
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -9,7 +12,7 @@ import { done, ID, nameOf, noId, noMemory, tryWith } from './outcomes.ts';
 import type { Say } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';
 
-/** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may have the text. */
+/** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may contain the text. */
 export async function forget(
   home: string,
   targets: readonly Target[],
@@ -83,7 +86,7 @@ export function keptLine({ id, reason, message }: KeptMemory): string {
 }
 
 export async function forgetScope(targets: readonly Target[], scope: string, say: Say): Promise<Outcome<ExitCode>> {
-  // Only the first: a named memory may be that of the agent who owns the scope.
+  // Change only the first memory, because a named one may belong to the agent that owns the scope.
   const [target, ...others] = targets;
   const hosts = others.flatMap(({ options }) => options.host ?? []);
   if (target!.options.host !== undefined && hosts.length > 0) {
@@ -91,7 +94,8 @@ export async function forgetScope(targets: readonly Target[], scope: string, say
     return usage(what, `skein memory forget --scope ${scope} --host ${target!.options.host}`);
   }
   await refuseIfOpen(target!, 'forget --scope');
-  // A passphrase would encrypt a plain memory, and its own program may not have that passphrase.
+  // Open an unencrypted named memory without a passphrase. Otherwise it would be encrypted, and its own program may not have the
+  // passphrase.
   const { options, stored } = target!;
   const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
   const count = await dropScope({ ...options, ...plain }, scope);

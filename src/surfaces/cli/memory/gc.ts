@@ -9,7 +9,7 @@ import { bytes, plural } from '../../shared/terminal.ts';
 import { keptLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 
-/** Leaves the copies of what it erases: a consolidated memory outlasts the archived ones that it replaced. */
+/** Copies of the erased memories are kept, because a consolidated memory must outlive the archived ones that it replaced. */
 export async function gc(opened: MemoryAccess, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
   if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
@@ -18,9 +18,10 @@ export async function gc(opened: MemoryAccess, _words: readonly string[], flags:
   for (const id of old) {
     // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
     const answer = await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days`, copies: false });
-    // An erasure takes the archived duplicates with it, so one of these may be gone already.
+    // An erasure also removes archived duplicates, so this one may be gone already.
     if (!answer.ok && answer.reason !== 'not-found') notErased.push({ id, reason: 'refused', message: answer.message });
   }
+  // `cut` compacts the log.
   await opened.settled({ cut: true });
   const { bytes: left } = await opened.stats();
   const erased = old.length - notErased.length;

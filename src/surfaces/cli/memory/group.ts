@@ -1,4 +1,7 @@
-/** `skein memory group`: makes memories the members of a consensus group. */
+/**
+ * `skein memory group`: configures memories as members of a consensus group. A member is named by its card (a replica's public
+ * identity) or by a local host name.
+ */
 import {
   type ConsensusGroup,
   groupProblem,
@@ -20,7 +23,7 @@ const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft
 const HOST_NAME = /^\w[\w.-]{0,31}$/;
 const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
 
-/** Every memory of this state directory that is among the members joins. A member that is a host name is created here. */
+/** Every listed memory of this state directory joins the group. A memory that is listed by host name is created if necessary. */
 export async function group(home: string, [word]: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const protocol = PROTOCOLS.find((each) => each === word);
   if (protocol === undefined)
@@ -67,7 +70,7 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
   );
 }
 
-/** Opening a plain memory with a passphrase would encrypt it, as in `withMemory`. */
+/** The options for opening a memory. An unencrypted named memory gets no passphrase, which would encrypt it. */
 export function optionsOf({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -1,4 +1,7 @@
-/** `skein memory` in the clone of an attempt: `recall` searches the run's memory, and `learn` proposes. */
+/**
+ * `skein memory` as an agent calls it from its private clone during a run. Requests go over the attempt's socket: `recall`
+ * searches the run's memory, and `learn` only proposes a memory.
+ */
 import { callMemoryTool } from '../../../features/run/context/attempt-memory.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

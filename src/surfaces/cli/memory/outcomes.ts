@@ -1,4 +1,4 @@
-/** What the memory subcommands share: outcomes and ids. */
+/** The results, errors and id format that the memory subcommands share. */
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import { memoryFailure } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -9,7 +9,7 @@ import { clean } from '../../shared/terminal.ts';
 
 export const DAY_MS = 86_400_000;
 
-/** As `recall` and `learn` print it. */
+/** A memory id, as `recall` and `learn` print it. */
 export const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 
 export function done(value: ExitCode): Outcome<ExitCode> {
@@ -32,7 +32,7 @@ export function noId(text: string): Outcome<never> {
   return usage(`"${text}" is not a memory id`, 'skein memory recall WORDS');
 }
 
-/** `agent:memory/ann` is ann to people. */
+/** Shortens the address `agent:memory/ann` to `ann`. */
 export function nameOf(author: string): string {
   return clean(author.slice(author.indexOf('/') + 1));
 }

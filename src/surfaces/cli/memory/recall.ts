@@ -9,7 +9,7 @@ import type { Target } from './targets.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';
 import { DAY_MS, done, nameOf } from './outcomes.ts';
 
-/** Of `recall`: the least and the most that can be asked for. */
+/** The minimum and maximum of each numeric flag. */
 const RANGES = [
   ['limit', 1, 100],
   ['hops', 0, 3],

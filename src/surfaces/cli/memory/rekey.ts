@@ -3,7 +3,10 @@ import { type MemoryOptions, rekeyMemory } from '../../../features/memory/index.
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';
 
-/** New keys for everything that is sealed on this disk; old copies of the store are worth nothing with them. */
+/**
+ * Re-encrypts everything on disk under new keys, which do not open old copies of the store. `SKEIN_MEMORY_NEW_KEY` also changes
+ * the passphrase.
+ */
 export async function rekey(options: MemoryOptions, say: Say): Promise<ExitCode> {
   const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
   await rekeyMemory(options, next === '' ? null : next);

@@ -12,7 +12,7 @@ import { startTraceExport } from '../../../platform/tracing/export.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 
-/** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
+/** Answers a `skein memory sync` over this process's stdin and stdout. */
 export async function serve(options: MemoryOptions, flags: Parsed): Promise<ExitCode> {
   if (process.stdout.isTTY) {
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
@@ -23,7 +23,7 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
   return 0;
 }
 
-/** The setting for `--trust`. */
+/** Reads `--trust`, which lists the cards (public identities) of the accepted peers. */
 export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
   const trust = flags.all('trust');
   if (trust.length === 1 && trust[0] === 'any') return { trust: 'any' };
@@ -32,7 +32,7 @@ export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
   return trust.length === 0 ? {} : { trust };
 }
 
-/** Exports the spans of `run` if the `OTEL_*` variables ask for it. */
+/** Calls `run`, and exports its trace spans if the `OTEL_*` variables ask for that. */
 export async function traced(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
   const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => surface.stderr.write(`${detail}\n`));
   try {
@@ -42,7 +42,7 @@ export async function traced(surface: Surface, run: () => Promise<ExitCode>): Pr
   }
 }
 
-/** With the scope that somebody named by its whole name, whoever the other one answers to. */
+/** Adds a scope that `--scope` gives by its full name to the scopes that are shared, regardless of the peer's identity. */
 export function naming(shared: Sharing, scope: string | null): Sharing {
   if (scope?.includes('/') !== true) return shared;
   return (peer) => {

@@ -41,7 +41,7 @@ export async function share(opened: MemoryAccess, words: readonly string[], flag
   );
 }
 
-/** Without words what others offer, else takes one of them. */
+/** Lists the pending offers, or accepts the one whose number is given. An offer's `engrams` are its memories. */
 export async function accept(
   opened: MemoryAccess,
   words: readonly string[],

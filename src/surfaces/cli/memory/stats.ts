@@ -1,4 +1,8 @@
-/** `skein memory stats | scopes`: what a memory holds, and the state of its syncs. */
+/**
+ * `skein memory stats | scopes`: shows what a memory contains and the state of its syncs. In the statistics, `engrams` counts
+ * memories, `contested` counts open conflicts, `equalAt` is when a peer was last in sync, and `sealed` means end-to-end
+ * encrypted.
+ */
 import { isOfAnother, type MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -1,4 +1,4 @@
-/** Which memory `skein memory sync DIRECTORY` means. */
+/** Selects the peer memory for `skein memory sync DIRECTORY`. */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
@@ -8,7 +8,10 @@ import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { Target } from './targets.ts';
 
-/** `isNew`: the sync creates it. That happens only in a git clone, a `.skein` or an empty directory, and the command reports it. */
+/**
+ * Finds the peer memory in a directory. `isNew` means that the sync will create it, which is allowed only in a git clone, a
+ * `.skein` or an empty directory.
+ */
 export function peerIn(
   directory: string,
   own: MemoryOptions,
@@ -40,7 +43,7 @@ export function peerIn(
   return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
 }
 
-/** A passphrase would encrypt a program's plain memory, and that program may not have the passphrase. */
+/** An unencrypted named memory gets no passphrase. That would encrypt it, and its own program may not have the passphrase. */
 function optionsOf({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -1,4 +1,4 @@
-/** The progress of `skein memory sync` on stderr. */
+/** Shows the progress of `skein memory sync` on stderr. */
 import type { SyncProgress } from '../../../features/memory/index.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { bytes, clean } from '../../shared/terminal.ts';

@@ -42,14 +42,15 @@ export async function sync(
   const created = local?.value.isNew === true ? local.value.options.home : null;
   const scope = flags.text('scope');
   const shared = sharing(options);
-  // `universal` and `agent` by their names, a federation by the one that people gave it.
+  // Matches a short scope name: `universal`, `agent`, or the name under which a shared scope was created.
   const called = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const wanted: Sharing =
     scope === null || scope.includes('/')
       ? naming(shared, scope)
       : (peer) => {
           const all = shared(peer);
-          const everybody = scope === 'universal' && !all.only ? [scope] : []; // also where nothing of it is here yet
+          // Request it even if this replica has nothing in it yet.
+          const everybody = scope === 'universal' && !all.only ? [scope] : [];
           return { ...all, scopes: [...new Set([...everybody, ...all.scopes.filter(called)])], only: true };
         };
   const hook = flags.text('on-conflict');
@@ -72,7 +73,7 @@ export async function sync(
       const both = (stream: Duplex) => ({ readable: stream, writable: stream });
       const serving = syncOverStream(both(far), other, offered, 'serves');
       const asking = syncOverStream(both(near), options, wanted, 'asks', hooks);
-      // The side that fails first has the cause, and both must have closed before the command ends.
+      // The side that fails first reports the cause, and both must have closed before the command ends.
       // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
       [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
     } else {

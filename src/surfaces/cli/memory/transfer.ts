@@ -15,9 +15,9 @@ export interface Transfer {
   readonly flags: Parsed;
   readonly surface: Surface;
   readonly say: Say;
-  /** The user, who imports and exports. */
+  /** The address of the user, on whose behalf the memories are read and written. */
   readonly agent: string;
-  /** Where an entry goes that names no scope. */
+  /** The scope of imported entries that name none. */
   readonly defaultScope: string;
 }
 
@@ -87,7 +87,7 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
   );
 }
 
-/** Stays as the user wrote it where possible, because errors show it. */
+/** Resolves a path, but keeps it as the user wrote it where possible, because errors show it. */
 function pathOf({ cwd }: Surface, word: string): string {
   return relative(cwd, process.cwd()) === '' ? word : resolve(cwd, word);
 }

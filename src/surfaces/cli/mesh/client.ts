@@ -1,4 +1,7 @@
-/** What verbs for a live mesh share: the request over its control socket, and its sentences on a terminal. */
+/**
+ * The client that the commands for a numbered mesh share. It sends a request over the running mesh's control socket and prints
+ * the answer, whose `says` field holds the lines of text.
+ */
 import {
   callMesh,
   MESH_SYNTHETIC,
@@ -21,20 +24,23 @@ import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 type Members = typeof import('./members.ts');
 
-/** Verbs whose plan is shown before they are carried out. */
+/** Commands whose plan is shown before they are carried out. */
 const PLANNED = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
 const LOOSENS = new Set(['thaw', 'add', 'include']);
 
 const FOLLOW_MS = 500;
 const LOOK_MS = 1_000;
 
-/** Where no repository is, `skein freeze` and `thaw` mean the mesh that lives here; null: there is none either. */
+/**
+ * Outside a repository, `skein freeze` and `thaw` apply to the mesh that runs in this directory. Returns null in a repository, or
+ * if no mesh runs.
+ */
 export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
   if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(meshPlace(surface.cwd))) return null;
   return askMesh({ verb, target: targetWord(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
 
-/** What `broadcast`, `ask` and `delegate` share: who is meant, when, and how urgent it is. */
+/** Runs `broadcast`, `ask` or `delegate`, with the target, timing and priority from the flags. */
 export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
@@ -64,8 +70,9 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
 }
 
 /**
- * The commands for a fleet's members, if the command is about those: a flag names a fleet, or one runs and no numbered mesh does.
- * With `isMember`, the argument cannot be a target of a numbered mesh, so a running fleet comes first.
+ * Loads the commands for a fleet's members if they apply: a flag names a fleet, or a fleet runs and no numbered mesh does.
+ * Otherwise returns null. `isMember` means that the argument cannot be a target of a numbered mesh, so a running fleet takes
+ * precedence.
  */
 export async function membersInstead(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
   const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
@@ -74,7 +81,7 @@ export async function membersInstead(flags: Parsed, surface: Surface, isMember =
   return isNamed || (await members.hasFleet(flags, surface)) ? members : null;
 }
 
-/** One request, one answer; exit 1 when the mesh could not do it. */
+/** Sends one request and prints the answer. Exits with 1 if the mesh could not carry it out. */
 export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = meshPlace(surface.cwd);
@@ -98,7 +105,10 @@ export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surf
   return follow(request.verb, answer, jobs, place, json, surface);
 }
 
-/** The mesh, every second, until `left`; what happened stays above it. Answers why it could not be asked any more. */
+/**
+ * Redraws the mesh's status every second until `left` resolves, and prints events above it. Returns the problem if the mesh
+ * becomes unreachable, and otherwise null.
+ */
 export async function watchMesh(surface: Surface, left: Promise<unknown>): Promise<Problem | null> {
   const painter = new Painter((text) => surface.stdout.write(text));
   const style = styleOf(surface, surface.stdout);
@@ -116,7 +126,7 @@ export async function watchMesh(surface: Surface, left: Promise<unknown>): Promi
   }
 }
 
-/** Until all of these jobs and the stages after them are over, or somebody leaves: then they go on. */
+/** Polls the jobs and their later stages until all have ended. A signal stops the polling, and the jobs continue. */
 async function follow(
   verb: string,
   begun: DeskAnswer,
@@ -153,7 +163,7 @@ async function follow(
       }
       if (isWatched) painter.paint([], meshLines(all, style));
       const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
-      // What a stage said stays above the one that follows it.
+      // Keep the output of a finished stage above that of the next.
       for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
       jobs = next;
       // oxlint-disable-next-line no-await-in-loop

@@ -15,7 +15,7 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
-/** The reasons that the fleet gives for a member that a halt, a policy or a budget stopped. */
+/** Matches the reasons that the fleet gives for a member that a halt, a policy or a budget stopped. These cause exit code 3. */
 const VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
 const REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 
@@ -152,7 +152,7 @@ function actLines({ decision, reason, at, windowMs, counts, members, unreachable
     ...others.map((name) => `${counts[name]} ${name}`),
   ];
   const notable = members.filter(({ outcome, lateMs = 0 }) => outcome !== 'committed' || Math.abs(lateMs) > windowMs);
-  // A member that was only told to abort explains less than the one that caused it.
+  // List aborted members last, because the member that caused the abort is more informative.
   const shown = notable.toSorted((a, b) => Number(a.outcome === 'aborted') - Number(b.outcome === 'aborted')).slice(0, SHOWN_MAX);
   return [
     style.paint(decision === 'commit' ? 'strong' : 'alarm', `${head}: ${totals.join(', ')}`),

@@ -7,10 +7,10 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
 import type { CascadeOptions } from '../../../features/flow/mesh-types.ts';
 
-/** The first flag that `skein mesh <action>` would ignore, as a usage error. */
+/** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const own = MEMBER_COMMAND_FLAGS.get(action);
-  // Commands of a numbered mesh have always accepted each other's flags.
+  // For compatibility, the subcommands of a numbered mesh accept and ignore each other's flags.
   const others = own === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
   const allowed = own ?? ['yes', ...(['status', 'freeze', 'thaw'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : [])];
   const stray = others.find((name) => !allowed.includes(name) && isGiven(flags, name));

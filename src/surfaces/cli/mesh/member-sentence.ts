@@ -1,4 +1,7 @@
-/** `skein mesh "..."` for the members of a fleet. The conversation is kept in the operator's state directory. */
+/**
+ * `skein mesh "..."` for the members of a fleet: answers a natural-language request. The topic and the pending plan are stored in
+ * the operator's state directory for five minutes, so that a following "do it" can refer to them.
+ */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -19,7 +22,8 @@ export function sayToMembers(text: string, flags: Parsed, surface: Surface): Pro
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const home = unwrap(homeOf(flags, surface, { create: true }));
-    // A plan for one cluster must not be confirmed on another with the same fleet.
+    // The file name depends on the database, so that a plan for one cluster cannot be confirmed on another with the same fleet
+    // name.
     const place = sha256Hex(JSON.stringify([fleet, unwrap(givenAddress(flags, surface))?.store])).slice(0, 8);
     const file = join(home, `mesh-conversation-${place}.json`);
     const before = takeConversation(file, surface.now());
@@ -35,14 +39,14 @@ export function sayToMembers(text: string, flags: Parsed, surface: Surface): Pro
   });
 }
 
-/** Deletes the file, because a plan is valid for one sentence. */
+/** Reads the stored conversation and deletes the file, because a plan can be confirmed only by the next sentence. */
 function takeConversation(file: string, now: number): MeshConversation {
   try {
     const stored = JSON.parse(readFileSync(file, 'utf8')) as MeshConversation & { readonly until: number };
     rmSync(file);
     if (stored.until > now) return stored;
   } catch {
-    // There is none, or another command has taken it.
+    // There is no stored conversation, or another command has taken it.
   }
   return { topic: [], plan: [] };
 }

@@ -32,7 +32,7 @@ export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> 
   });
 }
 
-/** Without a name, it applies to every member. */
+/** Ends or starts the quarantine of a member, cluster or sector. Without a name, it applies to every member. */
 export function changeMembers(
   how: 'heal' | 'quarantine',
   name: string | undefined,
@@ -43,7 +43,7 @@ export function changeMembers(
     const mesh = meshOf(connection);
     const { name: fleet } = connection.fleet;
     const [all, { sectors }] = await Promise.all([mesh.members(), mesh.status()]);
-    // The name of an agent stands for its instances: `gateway.2`, `gateway@node1`.
+    // An agent's name also selects its instances, such as `gateway.2` and `gateway@node1`.
     const isMeant = (each: MeshMember): boolean =>
       name === undefined ||
       [each.name, each.cluster, each.sector].includes(name) ||
@@ -78,7 +78,7 @@ export function changeMembers(
   });
 }
 
-/** Nothing for a healthy mesh. */
+/** Describes what is wrong with the mesh. Empty if it is healthy. */
 function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
   const lines = [
     ...(mode === 'FULL' ? [] : [`mode ${mode}: ${active} of ${plural(members, 'member')} active`]),

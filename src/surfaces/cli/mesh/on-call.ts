@@ -1,15 +1,15 @@
-/** `mon-fri 9:00-17:00, sat 10-12`: when somebody may be asked, as people write it. Pure. */
+/** Parses the hours in which a person is on call, such as `mon-fri 9:00-17:00, sat 10-12`. */
 const DAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
 
 export interface Window {
-  /** From Sunday. */
+  /** Days of the week, with 0 for Sunday. */
   readonly days: number[];
-  /** Minutes of the day. */
+  /** Minutes since midnight. */
   readonly from: number;
   readonly to: number;
 }
 
-/** null: it cannot be read. `always` is every minute, `off` none. */
+/** Returns null if the text is invalid. `always` covers every minute, and `off` none. */
 export function windowsOf(text: string): Window[] | null {
   const said = text.trim().toLowerCase();
   if (said === 'off') return [];

@@ -1,4 +1,4 @@
-/** `skein mesh "..."`: sends a sentence to the mesh, through a model if one is named. */
+/** `skein mesh "..."`: sends a natural-language request to the mesh. If a model is named, it translates the sentence first. */
 import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../features/mesh/index.ts';
 import { meshPlace, type Outcome } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -13,7 +13,7 @@ export async function saySentence(flags: Parsed, surface: Surface): Promise<Exit
     return (await import('./member-sentence.ts')).sayToMembers(text, flags, surface);
   const place = meshPlace(surface.cwd);
   const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
-  // Without a mesh the request fails, and no model call is paid for.
+  // Without a running mesh the request will fail, so do not pay for a model call.
   if (name === 'none' || !meshIsLive(place)) return askMesh({ verb: 'say', text }, flags, surface);
   const model = await modelNamed(name, place);
   const request = model.ok ? await translateSentence(text, model.value, surface) : model;

@@ -1,6 +1,7 @@
 /**
- * A live mesh on a terminal: `meshFrame` says what is worth seeing now, `meshNews` what happened since the last look and stays. One cell
- * for each sector, what is under way, and the longest work in hand. Healthy is dim. Pure.
+ * Renders the live view of `skein top`. `meshFrame` is the part that is redrawn: a cell per sector, the operations under way and
+ * the longest-running work (`inHand`). `meshNews` lists the events since the previous snapshot, which stay on screen. Healthy
+ * parts are dim. Does no I/O.
  */
 import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
 import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
@@ -10,7 +11,7 @@ const CELLS_MAX = 300;
 const ROWS_MAX = 6;
 const WELL = 950;
 const DOWN = 500;
-/** Of so few nobody wants to know the half. */
+/** With fewer agents than this, the median lateness is not shown. */
 const FEW = 10;
 
 export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
@@ -76,7 +77,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   return lines;
 }
 
-/** Incidents and operations that ended since the last look: said once, above the moving part. */
+/** Incidents and operations that ended since the previous snapshot. They are printed once, above the redrawn part. */
 export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): string[] {
   if (before === null) return [];
   const news: string[] = [];
@@ -98,20 +99,21 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
   return news;
 }
 
+/** Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted on time. */
 function lastText({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
   const said = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
   const half = lateMs === null || told < FEW ? '' : `, median ${lateMs.toFixed(1)} ms after T`;
   return `${said}: ${whole(inWindow)} of ${whole(told)} ${timed === false ? 'completed' : `within ${windowMs} ms${half}`}`;
 }
 
-/** A cell for each sector, or for several where there are too many; rows of fifty. */
+/** Draws one cell per sector, or per group of sectors if there are too many, in rows of up to fifty. */
 function mapOf(sectors: MeshTop['sectors'], style: Style): string[] {
   const each = Math.ceil(sectors.length / CELLS_MAX);
   const cells = Array.from({ length: Math.ceil(sectors.length / each) }, (_, i) => sectors.slice(i * each, (i + 1) * each));
   const perRow = Math.min(50, style.width - 13);
   const lines: string[] = [];
   for (let from = 0; from < cells.length; from += perRow) {
-    // Neighbours that look alike are painted together.
+    // Adjacent cells of the same tone are painted together.
     const runs: { readonly tone: Tone; text: string }[] = [];
     for (const group of cells.slice(from, from + perRow)) {
       const there = Math.min(...group.map(({ permille }) => permille));

@@ -1,4 +1,4 @@
-/** Reads the arguments `[run] task`. */
+/** Resolves the arguments `[run] task` of `skein open` and `skein reply`. */
 import type { Runs } from '../../../operations/repo/index.ts';
 import { chosenRun } from '../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
@@ -12,7 +12,8 @@ export async function chosenTask(
 ): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
   const task = words.at(-1);
   if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
-  // A checkout of `skein open` is a working tree of its own, but means the run that it belongs to.
+  // A checkout made by `skein open` is a separate working tree. Inside it, use the main repository and default to the checkout's
+  // run.
   const [, top = surface.cwd, ofCheckout] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
   const runs = unwrap(await surface.openFleet(top));
   return { runs, run: unwrap(await chosenRun(runs, words.at(-2) ?? ofCheckout)), task };

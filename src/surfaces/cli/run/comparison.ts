@@ -1,6 +1,7 @@
 /**
- * Two runs of the same tasks side by side, or the agents of one run: what each said was done against what was verified, what it
- * took and cost. Says when the two were not asked the same question and then compares only what they have in common. Pure.
+ * Compares two runs, or the agents of one run, for `skein compare`: the changes that were submitted (`saidDone`) against those
+ * that were verified, with time and cost. If the runs differ in their tasks, base or checks, it reports that and compares only
+ * the tasks in common. Does no I/O.
  */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
@@ -11,10 +12,10 @@ type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];
 type Figures = Comparison['totals'][number];
 
-const NAMED_MAX = 8; // of what only one of them has; the rest is counted
-const SIDES_ACROSS = 4; // more sides than this do not fit beside a task
+const NAMED_MAX = 8; // task ids to list; the rest are counted
+const SIDES_ACROSS = 4; // more columns than this do not fit beside a task
 
-/** Its program ended by itself and left a change: it called that done. */
+/** The outcomes of an attempt whose agent exited normally and submitted a change. */
 const SAID_DONE: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict', 'held']);
 
 export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
@@ -44,7 +45,7 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   return finished(sides, differences, rows);
 }
 
-/** The agents of one run, each by its own attempts. Tasks that only one agent tried say nothing about the other. */
+/** Compares the agents of one run by their own attempts. A task that an agent did not attempt does not count for it. */
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
   const landed = (name: string): number =>
@@ -126,7 +127,7 @@ function sentence(sides: Comparison['sides'], totals: readonly Figures[]): strin
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
     const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
     const did = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
-    // Of two all is said; of more the table says the rest.
+    // With more than two sides, time and cost are left to the table.
     return sides.length > 2
       ? `${did} and submitted ${plural(saidDone, 'change')}`
       : `${did} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;

@@ -1,4 +1,4 @@
-/** `skein ask`: a question without side effects to a sample of the mesh, its answers grouped. */
+/** `skein ask`: asks a sample of the mesh's agents a question without side effects, and groups equal answers. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { askAgents } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';

@@ -1,4 +1,6 @@
-/** `skein broadcast`: tells every agent of the mesh, so that all know it at the same instant, and counts who does. */
+/**
+ * `skein broadcast`: delivers a message to every agent of the mesh for a common target time, and counts those that received it.
+ */
 import type { Parsed } from '../../../shared/flags.ts';
 import { askAgents } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';

@@ -1,4 +1,4 @@
-/** `skein delegate`: work for the best agent of the mesh that can do it. */
+/** `skein delegate`: gives a task to the best-suited agent of the mesh. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { askAgents } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';

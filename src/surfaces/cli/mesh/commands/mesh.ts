@@ -1,4 +1,7 @@
-/** `skein mesh`: starts and ends a mesh on this machine, and what only a mesh can do. Anything else is a sentence to it. */
+/**
+ * `skein mesh`: starts, stops and administers a numbered mesh on this machine, and dispatches the subcommands for a fleet's
+ * members. Arguments that are no subcommand are sent to the mesh as a natural-language sentence.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join, resolve as path } from 'node:path';
 import {
@@ -52,7 +55,7 @@ const ACTIONS = [
   'gather',
 ];
 const GONE_LOOK_MS = 100;
-const GONE_LOOKS_MAX = 600; // one that is still starting is up first
+const GONE_LOOKS_MAX = 600; // generous, because a mesh that is still starting finishes that first
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -73,7 +76,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'down': {
       const code = await askMesh({ verb: 'down' }, flags, surface);
       if (code !== 0) return code;
-      // Whoever restores a backup next, or starts a mesh, finds its files closed.
+      // Wait until the mesh has closed its files, so that a restore or a new mesh can follow immediately.
       for (let looks = 0; looks < GONE_LOOKS_MAX && meshIsLive(meshPlace(surface.cwd)); looks++)
         // oxlint-disable-next-line no-await-in-loop -- one look after another
         await once(surface, GONE_LOOK_MS);
@@ -225,7 +228,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   let end = (): void => {};
   const over = new Promise<void>((resolve) => (end = resolve));
   const server = await serveMesh(place, () => end()).catch((error: unknown) => {
-    if (meshIsLive(place)) return null; // started in the same moment
+    if (meshIsLive(place)) return null; // another mesh started at the same time
     throw error;
   });
   if (server === null) throw new ProblemError(taken);
@@ -259,7 +262,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       `${look.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
       ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
-    // Nobody looks at a panel in a file; whoever has a terminal sees the same as by `skein top`.
+    // On a terminal, show the same live view as `skein top`.
     if (!json) void watchMesh(surface, over);
     await over;
     forget();

@@ -1,4 +1,4 @@
-/** `skein top`: the live mesh, again and again, until it is left; once when nobody looks at a terminal. */
+/** `skein top`: shows a live view of the mesh until a signal arrives, or one snapshot if the output is piped. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, watchMesh } from '../client.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';

@@ -1,4 +1,4 @@
-/** `skein agents`: the card and reputation of each coding agent, the parts of one score, and resetting it. */
+/** `skein agents`: lists the coding agents with their capabilities and reputation, explains an agent's score, or resets it. */
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/reputation/score.ts';
 import type { AgentProfile } from '../../../../features/run/reputation/types.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';

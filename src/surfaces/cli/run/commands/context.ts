@@ -1,4 +1,7 @@
-/** `skein context [run] [task]`: the verified results of landed tasks, or the prefix that model agents share. Changes nothing. */
+/**
+ * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix that model agents share. It
+ * changes nothing.
+ */
 import { prefixesOf, resultLines, resultsOf } from '../../../../features/run/context/run-context.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';

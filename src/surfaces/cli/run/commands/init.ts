@@ -9,7 +9,7 @@ import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
 import { emit, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
-const LINES_MAX = 40; // a person reads the first ones; --print has all
+const LINES_MAX = 40; // of differences to show; `--print` shows the whole file
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
@@ -19,7 +19,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const fleet = opened.value;
-  // As if nobody had said anything: neither a flag, nor a variable, nor a file that may be there already.
+  // Use the pure defaults, ignoring environment variables and any existing skein.yaml.
   const settings = unwrap(settingsOf(flags, {}, {}));
   const request = unwrap(requestOf(surface.cwd, flags, {}, {}, settings));
   const prepared = unwrap(await fleet.prepare(request));
@@ -27,7 +27,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   const path = join(fleet.repository, 'skein.yaml');
 
   if (flags.on('print')) {
-    // The file itself, also when piped: `skein init --print > elsewhere` is what people write; --json gives the document.
+    // Print the YAML even when piped, for `skein init --print > file`. `--json` prints the document.
     if (flags.on('json')) emit(surface, true, documentOf(path, false, text), () => []);
     else surface.stdout.write(text);
     return 0;

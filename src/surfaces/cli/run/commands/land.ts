@@ -1,4 +1,7 @@
-/** `skein land`: checks the run's work again on today's HEAD and moves the checked-out branch; the only verb that does. */
+/**
+ * `skein land`: checks a run's changes again on top of the current HEAD, and moves the checked-out branch. No other command moves
+ * that branch.
+ */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { unwrap } from '../../../../platform/problem.ts';
@@ -71,7 +74,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
   };
 }
 
-/** Unlike `git reset --keep`, this keeps what is staged and overwrites no ignored file. */
+/** The git command that undoes a landing. Unlike `git reset --keep`, it keeps staged changes and overwrites no ignored file. */
 export function undoCommand(branch: string, commit: string): string {
   return `git switch --no-overwrite-ignore -C ${shellWord(branch)} ${commit.slice(0, 12)}`;
 }

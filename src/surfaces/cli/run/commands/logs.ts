@@ -1,4 +1,7 @@
-/** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
+/**
+ * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents, and dispatches to the logs of a fleet or flow.
+ * It only reads files, so it works from any terminal. An attempt is identified by its task and its `fence` number.
+ */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
@@ -16,19 +19,19 @@ import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
 
 const POLL_MS = 250;
-const SWEEP_POLLS = 8; // how often transcripts that have ended are looked at
+const SWEEP_POLLS = 8; // finished transcripts are checked only on every eighth poll
 const TASKS_LISTED = 20;
 
 interface Selection {
   readonly reading: RunReading;
-  /** Null = every task. */
+  /** Null selects every task. */
   readonly task: string | null;
 }
 
 interface Attempt extends Transcript {
-  /** Null when it is not known yet. */
+  /** Null if it is not known yet. */
   readonly outcome: string | null;
-  /** What the events lack, or why there are none. */
+  /** Explains why events are incomplete or missing. */
   readonly note: string | null;
 }
 
@@ -43,7 +46,7 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
     const selected = runs && (await select(runs, flags.words));
-    // Words that name no run or task may name a fleet or flow.
+    // Arguments that name no run or task may name a fleet or flow.
     const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
     if (logs === null) return printRun(runs!, unwrap(selected!), flags, surface);
     return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
@@ -69,7 +72,7 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
   return 0;
 }
 
-/** One word names a run if there is such a run, and otherwise a task of the newest run. */
+/** Resolves `[run] [task]`. A single argument names a run if that run exists, and otherwise a task of the newest run. */
 export async function select(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
     const run = await chosenRun(fleet, word);
@@ -119,10 +122,10 @@ async function* attemptsSoFar(
     }
 }
 
-/** Returns when no process works on the run any more. */
+/** Prints new events until no process works on the run any more. */
 async function follow(transcripts: RunTranscripts, task: string | null, printer: Printer, surface: Surface): Promise<void> {
   for (let polls = 0, isLive = true; isLive; polls++) {
-    isLive = transcripts.isLive(); // before reading, so that the last events are not missed
+    isLive = transcripts.isLive(); // checked before reading, so that the last events are not missed
     for (const transcript of transcripts.readNew(task, !isLive || polls % SWEEP_POLLS === 0))
       printer.attempt({ ...transcript, outcome: null, note: null });
     if (!isLive) break;

@@ -1,4 +1,7 @@
-/** `skein metrics`: the metrics of a run, of the live hosts or of a cluster's nodes in the Prometheus text format, and the alert rules. */
+/**
+ * `skein metrics`: prints the metrics of a run, of the live hosts or of a cluster's nodes in the Prometheus text format, or the
+ * alert rules.
+ */
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { conclude, type ExitCode, type Surface } from '../../../shared/surface.ts';
@@ -6,7 +9,8 @@ import { clean } from '../../../shared/terminal.ts';
 import { operate } from '../../deployment.ts';
 
 export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return conclude(surface, flags.on('json'), print(flags, surface)); // text is what a program reads here
+  // JSON only with `--json`, because a pipe here expects Prometheus text.
+  return conclude(surface, flags.on('json'), print(flags, surface));
 }
 
 async function print(flags: Parsed, surface: Surface): Promise<ExitCode> {

@@ -1,4 +1,7 @@
-/** `skein plan`: what `skein run` with the same flags would do, with every command; runs nothing. With `--from`, it drafts the tasks. */
+/**
+ * `skein plan`: shows what `skein run` with the same flags would do, including every command, without running anything. With
+ * `--from`, it has an agent draft the tasks instead.
+ */
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';

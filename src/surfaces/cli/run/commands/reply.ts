@@ -1,4 +1,4 @@
-/** `skein reply`: gives a task a message and the user's edits. If the run has ended, it continues in this process. */
+/** `skein reply`: sends a message and the user's edits to a task's agent. If the run has ended, it continues in this process. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';

@@ -1,4 +1,7 @@
-/** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
+/**
+ * `skein resume`: lifts a halt by its id, or starts a new session of a run that stopped or whose process died. Limits that are
+ * not given keep their values.
+ */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
@@ -20,7 +23,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
     const wrong = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
     throw new ProblemError(wrong.problem);
   }
-  // The file's limits were the first sitting's: only what is said now changes them. The money of the day is of all runs.
+  // The limits in skein.yaml applied to the first session, so only flags and variables change them now. The daily budget is read
+  // again, because it covers all runs.
   const file = unwrap(await skeinFile(fleet.repository));
   const day = file.limits?.['cost-day'];
   const settings = unwrap(settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));

@@ -1,4 +1,7 @@
-/** `skein review`: the messages and changes that wait for a person, with their reasons; for named tasks, with their diffs. */
+/**
+ * `skein review`: lists the fleet messages and run changes that wait for approval, with the reasons. For named tasks it also
+ * shows the diffs.
+ */
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, reviewDocument } from '../../../shared/review.ts';
 import { homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';

@@ -1,4 +1,4 @@
-/** `skein run`: prepares, says what it may cost, starts, stays until the end. */
+/** `skein run`: prepares a run, shows its plan and limits, starts it, and supervises it until it ends. */
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
 import { unwrap } from '../../../../platform/problem.ts';
@@ -24,7 +24,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return superviseRun(live, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }
 
-/** Tasks without anybody to do them: the programs found are named, not started, because they cost money. */
+/**
+ * Returns a problem if there are tasks but no general-purpose agent. Agents found on PATH are suggested and never started,
+ * because they cost money.
+ */
 function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;

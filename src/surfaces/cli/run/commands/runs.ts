@@ -1,4 +1,4 @@
-/** `skein runs`: the runs of this repository; one of them again; its open tasks; removing what is no longer needed. */
+/** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import type { RunRow } from '../../../../features/run/index.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';

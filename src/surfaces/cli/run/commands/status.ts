@@ -1,4 +1,7 @@
-/** `skein status`: a run with its tasks, processes, disk and cost, and the other hosts of the state directory. Changes nothing. */
+/**
+ * `skein status`: shows a run with its tasks, processes, disk use and cost, and the other hosts of the state directory. It
+ * dispatches to the status of a mesh or a cluster, and changes nothing.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import { namesMesh, targetWord } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
@@ -46,7 +49,7 @@ const MARKS = {
 } as const satisfies Record<work.TaskState, string>;
 
 const AGENTS_SHOWN = 50;
-const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
+const TASKS_SHOWN = 200; // the JSON document lists all
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
@@ -64,7 +67,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   if (run === null) return { document: await statusDocument(status, surface), text: ofHosts! };
   const read = unwrap(await readRun(runs, run, surface));
   const document = runStatusDocument(status, read);
-  // A run that is over is held by nothing, and yet the next one would not start.
+  // Also show the halts that do not apply to this run, for example because it has ended. They may still block the next one.
   const next = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
     ...next.flatMap((halt) => [
@@ -77,7 +80,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | 
   return { document, text };
 }
 
-/** What runs has its money reserved, where a cap was set. */
+/** The cost of an attempt. A running attempt with a budget shows the amount that is reserved for it. */
 function leaseCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
   const cost = costOf(task, attempt);
   if (cost !== null) return costAmount(cost, attempt);
@@ -136,7 +139,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     task.attempts.map((attempt): Cell[] => [
       { text: `${clean(task.spec.id)}#${attempt.fence}` },
       { text: clean(attempt.agent), tone: 'dim' },
-      // What waits for its turn or its check is no agent at work.
+      // An attempt that is queued or being checked shows the task's state, because no agent is working on it.
       {
         text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : outcomeText(attempt.outcome),
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',

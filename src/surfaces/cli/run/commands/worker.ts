@@ -1,4 +1,7 @@
-/** `skein worker`: this machine's end of `skein run --on`. Its input and output belong to the run. */
+/**
+ * `skein worker`: the remote end of `skein run --on`. Its stdin and stdout carry the protocol, so errors are printed as text on
+ * stderr.
+ */
 import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 
