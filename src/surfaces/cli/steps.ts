@@ -1,4 +1,7 @@
-/** How far a long piece of work is, on stderr: one line that changes where a person looks, else a line of JSON every five seconds. */
+/**
+ * What `skein backup` and `skein restore` share: the passphrase, and progress on stderr. A terminal gets one line that is
+ * redrawn, and a pipe a line of JSON every five seconds.
+ */
 import type { Surface } from '../shared/surface.ts';
 import { styleOf } from '../shared/surface.ts';
 import { clean, clip } from '../shared/terminal.ts';
@@ -8,14 +11,14 @@ const PROGRAM_MS = 5000;
 
 export interface Steps {
   readonly onStep: (what: string, done: number, of: number) => void;
-  /** Takes the line away again. */
+  /** Erases the progress line. */
   readonly end: () => void;
 }
 
 export function stepsOn(surface: Surface, verb: string): Steps {
   const { stderr } = surface;
   const style = styleOf(surface, stderr);
-  let last = surface.now(); // what is quick says nothing
+  let last = surface.now(); // so that quick work prints nothing
   let isShown = false;
   return {
     onStep(what, done, of) {
@@ -31,7 +34,10 @@ export function stepsOn(surface: Surface, verb: string): Steps {
   };
 }
 
-/** The passphrase for the private keys in a backup. Null if they are not wanted; undefined if they are and it is not set. */
+/**
+ * The passphrase for the private keys in a backup. Returns null if the keys are not wanted, and undefined if they are but
+ * `SKEIN_BACKUP_KEY` is not set.
+ */
 export function backupKey(surface: Surface, wanted: boolean): string | null | undefined {
   const text = surface.env.SKEIN_BACKUP_KEY ?? '';
   return !wanted ? null : text === '' ? undefined : text;

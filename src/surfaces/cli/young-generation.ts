@@ -1,21 +1,23 @@
 /**
- * Keeps the young generation of a long-running command's heap at the size that Node 22 allows. Node 24 lets it grow to 128 MB, four times the live data
- * of a long run, and `--max-semi-space-size` works only on Node's command line, which a shebang line cannot portably set.
+ * Limits the young generation of a long-running command's heap to the size that Node 22 allows. Node 24 lets it grow to 128 MB,
+ * four times the live data of a long run. `--max-semi-space-size` works only on Node's command line, which a shebang line cannot
+ * portably set, so this polls the size and switches V8's growth factor.
  */
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 const BYTES_MAX = 32 * 2 ** 20;
-const LOOK_MS = 500; // it doubles once in several seconds
+const LOOK_MS = 500; // often enough, because it takes several seconds to double
 
 export function limitYoungGeneration(): void {
-  // V8 prints an error for a flag that it does not know, so this is for the version that it was measured with.
+  // V8 prints an error for an unknown flag, so this applies only to the version on which it was measured.
   if (!process.versions.v8.startsWith('13.')) return;
-  if (/--max[-_]semi[-_]space[-_]size/.test([process.env.NODE_OPTIONS, ...process.execArgv].join(' '))) return; // the user's choice
+  // The user has set a size.
+  if (/--max[-_]semi[-_]space[-_]size/.test([process.env.NODE_OPTIONS, ...process.execArgv].join(' '))) return;
   let isFull = false;
   setInterval(() => {
     const bytes = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
     if (isFull === bytes >= BYTES_MAX) return;
-    isFull = !isFull; // it shrinks while the run is idle, and may then grow back
+    isFull = !isFull; // it shrinks while the run is idle, and may then grow again
     setFlagsFromString(`--semi-space-growth-factor=${isFull ? 1 : 2}`);
   }, LOOK_MS).unref();
 }

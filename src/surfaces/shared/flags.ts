@@ -1,4 +1,4 @@
-/** The flags that several commands share, and the flag parser. Pure. */
+/** The flag parser, the declaration of a flag, and the flags that several commands share. Does no I/O. */
 import { parseArgs } from 'node:util';
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -12,7 +12,7 @@ export interface Flag {
   readonly short?: string;
   /** Placeholder of the value in help. */
   readonly value?: string;
-  /** Backticks mark code. */
+  /** The description in help. Backticks mark code. */
   readonly help: string;
   /** The default, as help shows it. The command itself applies it. */
   readonly default?: string;
@@ -21,8 +21,8 @@ export interface Flag {
   /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
   readonly accepts?: FlagType;
   /**
-   * Replaces `accepts` for a subcommand, which is the first argument. Null turns validation off. The key `halt/` stands for
-   * every argument with that prefix, and `NO_SUBCOMMAND` for none.
+   * Replaces `accepts` for a subcommand, which is the first argument. Null turns validation off. A key that ends in a slash, such
+   * as `halt/`, matches every argument with that prefix. `NO_SUBCOMMAND` matches a command line without arguments.
    */
   readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
   /** Whether help states the range of the type. Limits that only guard against absurd values are not worth stating. */
@@ -35,7 +35,7 @@ export interface Flag {
   readonly excludes?: { readonly flags: readonly string[]; readonly because?: string };
 }
 
-/** No argument can equal it. */
+/** The key of `acceptsIn` for a command line without arguments. No real argument can contain this character. */
 export const NO_SUBCOMMAND = '\0';
 
 export type Flags = Readonly<Record<string, Flag>>;
@@ -230,6 +230,10 @@ export const RUN: Flags = {
   ...FAIL_ON,
 };
 
+/**
+ * A validated command line. `words` are the positional arguments. `text` returns a flag's value as given, `all` the values of a
+ * repeatable flag, and `on` whether a boolean flag is set.
+ */
 export interface Parsed {
   readonly words: readonly string[];
   /** The command as it was given, quoted for a shell, with `more` flags added. */
@@ -279,7 +283,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
     if (flag.type === 'string' && (token.value === undefined || token.value === ''))
       return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${command}`);
-    // `--agent --json` is a forgotten value, not an agent called --json.
+    // In `--agent --json` the value was forgotten; the agent is not called `--json`.
     if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? ''))
       return usage(`${token.rawName} needs a value before ${token.value}`, `--${token.name}=${token.value} if that is the value`);
     if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');
@@ -359,7 +363,7 @@ function convertValues(command: string, name: string, type: FlagType, texts: rea
     : usage(`--${name} ${repeated} is given twice`, 'remove one of them');
 }
 
-/** For printing a command line: the value of `--store` or `--nats` may hold a password. */
+/** Masks the credentials in a value of `--store` or `--nats`, so that the command line can be printed. */
 function withoutLogin(argument: string, index: number, all: readonly string[]): string {
   const isAddress = /^--(store|nats)=/.test(argument) || /^--(store|nats)$/.test(all[index - 1] ?? '');
   return isAddress
@@ -367,6 +371,7 @@ function withoutLogin(argument: string, index: number, all: readonly string[]): 
     : argument;
 }
 
+/** A failed outcome for a usage error (exit code 2). `what` states the mistake, and `next` what to do about it. */
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {
   return { ok: false, problem: { kind: 'usage', what, details: [], next } };
 }

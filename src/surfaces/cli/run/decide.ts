@@ -1,4 +1,7 @@
-/** What `skein approve` and `skein reject` share: choosing the tasks, passing on the decision and reporting what came of it. */
+/**
+ * The implementation of `skein approve` and `skein reject`: selects the held changes or waiting messages, records the decision
+ * and reports the result.
+ */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -16,7 +19,7 @@ import { summarise } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
-/** Exits 0 when every rejection was recorded, or every approved change has landed. */
+/** Exits with 0 once every rejection is recorded, or every approved change has landed. */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     const messages = await waitingMessages(deployment, flags.words, false);
@@ -24,7 +27,7 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
       return decideMessages(decision, messages!, flags, surface);
     const fleet = await deployment.runs();
     const found = await heldTasks(fleet, flags.words);
-    // Without words, the changes of the newest run come first.
+    // Without arguments, the held changes of the newest run take precedence over waiting messages.
     const hasChanges = found.ok ? found.value.tasks.length > 0 : (await fleet.list()).length > 0;
     if (messages !== null && !hasChanges && (!found.ok || messages.flows.some(({ records }) => records.length > 0)))
       return decideMessages(decision, messages, flags, surface);
@@ -89,7 +92,7 @@ async function decideChanges(
   return exit;
 }
 
-/** A run that is not live gets its report page written again. */
+/** Summarizes the run. If it has ended, its HTML report is rewritten too. */
 async function summaryOf(fleet: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
   const context = {
     versions: surface.versions,

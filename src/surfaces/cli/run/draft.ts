@@ -1,4 +1,4 @@
-/** `skein plan --from`: an agent drafts a task file, and the command shows its tasks, its commands and its cost. */
+/** `skein plan --from`: has an agent draft a task file from a specification, and shows the drafted tasks and the cost. */
 import { relative } from 'node:path';
 import type { PlanDraft } from '../../../features/run/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -9,7 +9,7 @@ import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts'
 import { requestOf, settingsOf } from '../config/config.ts';
 import { limitsOfNobody } from '../../../features/run/config/limits.ts';
 
-/** They select or place the work of a run. */
+/** Flags that select or route the work of a run, and so do not apply to a draft. */
 const RUN_ONLY = ['message', 'goal', 'on', 'allow', 'hold', 'quarantine', 'reviewer', 'routing', 'senior'];
 
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
@@ -27,7 +27,8 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   const interrupt = new AbortController();
   let forget: (() => void) | undefined;
   const onAttempt = (attempt: number, errors: readonly string[]): void => {
-    // Until money is spent, a signal may simply end the process, also while it reads standard input.
+    // Handle signals only from the first attempt on. Before that nothing is spent, so a signal may simply end the process, even
+    // while it reads standard input.
     forget ??= surface.onSignal(() => interrupt.abort());
     const lines = [...errors.map((error) => `  ${error}`), `agent ${agents[0]!.name} is drafting (attempt ${attempt})`];
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);

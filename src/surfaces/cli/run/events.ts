@@ -1,4 +1,7 @@
-/** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
+/**
+ * Converts the difference between two committed views of a run into JSON events, which go to stderr when it is not a terminal. An
+ * attempt is identified by its task and its `fence` number. A probe is a search for work, such as lint findings.
+ */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -9,7 +12,7 @@ import { attemptsMost, findingOf, iso, verdictOf } from '../../shared/summary.ts
 type Distributed<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
 export type EventBody = Distributed<RunEvent>;
 
-/** Numbers the events of one process; `seq` has no gaps. */
+/** Returns a function that writes events as JSON lines, numbered by `seq` without gaps within this process. */
 export function eventWriter(write: (line: string) => void, now: () => number): (run: string | null, body: EventBody) => void {
   let seq = 0;
   return (run, body) => {
@@ -31,14 +34,14 @@ export function planEvent(prepared: Prepared): EventBody {
   };
 }
 
-/** What a check or a probe says while it is at it. */
+/** The event for a check's verdict or a probe's finding, which is reported before it is committed. */
 export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBody {
   return news.kind === 'verdict'
     ? { type: 'verdict', verdict: verdictOf(news.verdict) }
     : { type: 'finding', probe: news.probe, finding: findingOf(news.finding) };
 }
 
-/** Places each step after the start of its attempt and before anything else that `events` say about it. */
+/** Merges the agents' steps into `events`, each after the start of its attempt and before any other event about it. */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
   const keyOf = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
   const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[keyOf(event), [] as EventBody[]]] : [])));
@@ -49,7 +52,7 @@ export function withSteps(events: readonly EventBody[], steps: readonly AgentSte
   );
 }
 
-/** What was said since, oldest first. */
+/** The alerts that were recorded since `before`, oldest first. */
 export function newAlerts(before: RunView['run'] | undefined, after: RunView['run']): readonly work.AlertRecord[] {
   const known = new Set(before?.alerts);
   const seen = new Set([...known].map(({ rule, labels, at }) => `${rule}${labels}${at}`));
@@ -114,6 +117,6 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
       });
     }
   }
-  if (ended) phase(); // the last word of a sitting, also when one commit held all of it
+  if (ended) phase(); // the final phase is always the session's last event, even if one commit held all of them
   return events;
 }

@@ -1,4 +1,7 @@
-/** Loads the built-in goals. Only a run that has goals pays for the import. */
+/**
+ * Loads the built-in goals, which find tasks such as lint findings. They are imported on demand, so that only a run with goals
+ * pays for them.
+ */
 import type { GoalPack } from '../../../features/run/index.ts';
 
 export async function loadPacks(): Promise<readonly GoalPack[]> {

@@ -1,4 +1,7 @@
-/** A plan as lines: order, times, critical path, limits and every command that would run. Pure. */
+/**
+ * Renders a run's plan for `skein plan`: the task order, time estimates, critical path, limits and every command that would run.
+ * Also renders the short summary before a run starts. Does no I/O.
+ */
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
@@ -87,7 +90,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
 
   head('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
-  // Never clipped: a command that is shown in part has not been shown.
+  // Commands are never truncated, because the user must be able to review all of each.
   const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
   for (const command of prepared.commands) {
     const name = clean(command.name) === clean(command.command) ? '' : style.paint('dim', `${clean(command.name)}: `);
@@ -100,7 +103,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   return lines;
 }
 
-/** What the run permits beyond the defaults. Like commands, these are never clipped. */
+/** What the run permits beyond the defaults. Like commands, these are never truncated. */
 function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (readonly [string, readonly string[]])[] {
   const rows: (readonly [string, readonly string[]])[] = [
     ['without review', allow],
@@ -121,7 +124,7 @@ function foundLines(prepared: Prepared, style: Style, head: (text: string, rest:
   return prepared.agentsFound.flatMap((agent) => [`  --agent ${agent.name}`, style.paint('dim', `      ${agent.command}`)]);
 }
 
-/** Said before the first call that costs money. */
+/** A one-paragraph summary of the tasks and limits, printed before anything costs money. */
 export function preamble(prepared: Prepared, style: Style): string[] {
   const { limits, tasks, agents, reviewer, routing, allow = [], hold = [], quarantine } = prepared.spec;
   if (tasks.length === 0) return [];
@@ -162,7 +165,10 @@ function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): str
     .join(', ');
 }
 
-/** What an agent does not report cannot be counted; a cap that a person gave refuses such an agent. */
+/**
+ * Formats the run's budget, or returns null if it has none. The default budget counts only the costs that agents report, whereas
+ * an explicit one rejects agents that report none.
+ */
 function moneyCap({ costMax, all }: work.Limits): string | null {
   if (costMax !== null) return money(costMax);
   return all?.cost === undefined ? null : `${money(all.cost)} of reported cost`;

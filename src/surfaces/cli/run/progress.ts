@@ -1,6 +1,6 @@
 /**
- * A run while it goes on: `frame` says what is worth seeing now, the painter keeps it in place at the bottom of a terminal.
- * Healthy lines are dim and few; a refusal or a conflict is the line that is seen.
+ * The live terminal display of a run. `frame` renders the current state, `newsBetween` the events that stay on screen, and
+ * `Painter` redraws the frame at the bottom of the terminal. Normal progress is dim, so that rejections and conflicts stand out.
  */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
@@ -12,17 +12,17 @@ import { newAlerts } from './events.ts';
 import { checkStatusText, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
-export const ROWS_MAX = 12; // below the fold nobody looks; the rest is counted
+export const ROWS_MAX = 12; // further tasks are only counted
 
-const PAUSED_MAX = 3; // they usually wait for the same reason
+const PAUSED_MAX = 3; // paused tasks usually share one reason
 
-/** By probe: `12 of 30`. */
+/** The progress of each probe (a search for work) by name, such as `12 of 30`. */
 export type Progress = Map<string, string>;
 
 /** What the agents are doing, shown on a line below their tasks. */
 export interface Details {
   readonly of: (task: work.TaskRecord) => Activity | null;
-  /** Lines for tasks and details together; a frame taller than the terminal could not be erased. */
+  /** The maximum number of lines for tasks and details together. A frame taller than the terminal could not be erased. */
   readonly linesMax: number;
 }
 
@@ -68,12 +68,12 @@ export function frame(
   return lines;
 }
 
-/** It waits to continue, as after a rate limit, and its detail says why. */
+/** Whether the task waits to continue, as after a rate limit. Its `detail` gives the reason. */
 function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
   return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
 }
 
-/** Where the run stands, in one line. */
+/** The run's phase, task counts, time and cost in one line. */
 export function headLine(view: RunView, now: number, style: Style, label: string): string {
   const { run, tasks } = view;
   const limit = run.spec.limits.wallTime === NO_TIME_LIMIT_MS ? '' : ` of ${clock(run.deadline - run.startedAt)}`;
@@ -99,7 +99,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
 function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
   const attempt = task.attempts.at(-1);
   const queued = task.state === 'queued' || task.state === 'landing';
-  // A row that wraps would break the picture: what a narrow terminal has no room for is left out.
+  // A wrapped row would break the redraw, so a narrow terminal gets fewer columns.
   const wide = style.width >= 80;
   const again = wide && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
   const conflict = task.conflicts > 0 && attempt?.outcome === 'running';
@@ -116,7 +116,7 @@ function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
   ];
 }
 
-/** A verdict or a finding at the moment in which it is known. */
+/** Renders a baseline verdict or a finding as soon as it is known. The status `green` means passed. */
 export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: Style): string[] {
   if (news.kind === 'finding') return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
   const { verdict } = news;
@@ -141,12 +141,12 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
   return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
 }
 
-/** Lines that stay: said once, above the moving part. */
+/** The events between two views of a run. They are printed once, above the redrawn frame. */
 export function newsBetween(before: RunView | null, after: RunView, style: Style): string[] {
   const news: string[] = [];
   if ((before?.run.baseline ?? null) === null && after.run.baseline !== null) {
     for (const verdict of after.run.baseline.verdicts) {
-      if (verdict.status === 'green' || !verdict.cached) continue; // what was just found out was said when its check ended
+      if (verdict.status === 'green' || !verdict.cached) continue; // a fresh verdict was already printed when its check ended
       const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
       news.push(
         clip(
@@ -224,7 +224,10 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
   return news;
 }
 
-/** Rewrites its own lines only, and leaves none behind; a terminal that is scrolled or resized loses at most one frame. */
+/**
+ * Keeps a block of lines at the bottom of a terminal, and prints permanent lines above it. It erases only its own lines, so
+ * scrolling or resizing damages at most one frame.
+ */
 export class Painter {
   readonly #write: (text: string) => void;
   #painted = 0;

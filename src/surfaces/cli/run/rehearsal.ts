@@ -1,6 +1,6 @@
 /**
- * A run that nobody would do is rehearsed: how long, how many attempts, how much to expect, with every assumption beside it. The words
- * say "would" throughout, because nothing was done.
+ * Estimates a run that has tasks but no agent by simulating it, which the JSON output calls a rehearsal. It reports the expected
+ * time, attempts and cost, with every assumption. The text says "would", because nothing was run.
  */
 import type { Problem } from '../../../platform/index.ts';
 import type { Rehearsal } from '../../../features/run/index.ts';
@@ -11,13 +11,14 @@ import { type ExitCode, fail, styleOf, type Surface } from '../../shared/surface
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
-const RUNS_LOOKED_AT = 5; // of the newest: one of them has measured the checks, or none will have
+const RUNS_LOOKED_AT = 5; // recent runs to search for measured check durations
 
-/** Null where there is somebody to do the tasks, no task, or too many of them. */
+/** Simulates the run. Returns null if it has an agent for its tasks, no tasks, or too many to simulate. */
 export async function rehearsalOf({ fleet, prepared, file }: Ready): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
-  const { rehearse, REHEARSAL_MODEL } = await import('../../../features/run/index.ts'); // only here: who has an agent does not load it
+  // Imported on demand, so that a run with an agent does not load it.
+  const { rehearse, REHEARSAL_MODEL } = await import('../../../features/run/index.ts');
   const prices = Object.values(file.agents ?? {}).flatMap(({ price }) =>
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );
@@ -26,7 +27,7 @@ export async function rehearsalOf({ fleet, prepared, file }: Ready): Promise<Reh
   return played.ok ? documentOf(played.rehearsal) : null;
 }
 
-/** How long each check took at the start of the newest run that measured them. */
+/** The duration of each check in milliseconds, from the baseline of the newest run that has one. */
 async function measuredBefore(fleet: Ready['fleet']): Promise<Record<string, number>> {
   for (const { run } of (await fleet.list()).slice(0, RUNS_LOOKED_AT)) {
     // oxlint-disable-next-line no-await-in-loop -- the newest that has them ends it
@@ -52,7 +53,7 @@ function documentOf({ model, cost, ...rest }: Rehearsal): RehearsalDocument {
   };
 }
 
-/** The rehearsal, then why nothing was started and what to type. */
+/** Reports why the run did not start, together with its estimate. */
 export async function failRehearsed(ready: Ready, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
   const rehearsal = await rehearsalOf(ready);
   if (rehearsal === null) return fail(surface, json, problem);
@@ -60,7 +61,7 @@ export async function failRehearsed(ready: Ready, problem: Problem, surface: Sur
   return fail(surface, json, problem, { rehearsal });
 }
 
-/** A run that could not be prepared. Where it is only its agents that are missing, what they would do is rehearsed. */
+/** Reports a run that could not be prepared. If only its agents are missing, the report includes an estimate. */
 export async function failAlone(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
   const ready = problem.kind === 'missing' ? await prepareFrom(flags, surface, true) : null;
   return ready?.ok === true ? failRehearsed(ready.value, problem, surface, json) : fail(surface, json, problem);

@@ -1,4 +1,8 @@
-/** The summary of a run as lines for people: what landed, what was refused and what gave it away, what is open. Pure. */
+/**
+ * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is still open. Does no I/O. In a
+ * summary, the check status `green` means passed and `red` failed, the outcome `refused` means rejected, and a probe is a search
+ * for work, such as lint findings.
+ */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
@@ -35,8 +39,8 @@ const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
   interrupted: 'interrupted; does not count as an attempt',
   'agent-failed': 'the agent failed and made no change',
 };
-const VIOLATIONS_SHOWN = 3; // per attempt; the rest is in the JSON
-const FINDINGS_SHOWN = 5; // of one kind; the page and the JSON have all
+const VIOLATIONS_SHOWN = 3; // per attempt; the JSON document has all
+const FINDINGS_SHOWN = 5; // per kind; the HTML report and the JSON document have all
 const NOTES_SHOWN = 3;
 const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
@@ -77,7 +81,7 @@ export function rememberedPart({ remembered = [] }: Pick<RunSummary, 'remembered
   return lines.length === 0 ? [] : ['', style.paint('strong', 'remembered'), ...lines];
 }
 
-/** Commands are never wrapped or annotated, so that they can be copied. */
+/** The "next steps" section. Commands are never wrapped or annotated, so that they can be copied. */
 export function nextPart(commands: readonly string[], style: Style): string[] {
   return commands.length === 0 ? [] : ['', style.paint('strong', 'next steps'), ...commands.map((command) => `  ${command}`)];
 }
@@ -127,7 +131,7 @@ function quiet(style: Style, text: string): string[] {
   return text === '' ? [] : wrap(style, clean(text), 6).map((line) => style.paint('dim', line));
 }
 
-/** An agent's last message. A long one keeps its beginning and its end, where a refusal or a question stands. */
+/** Renders an agent's last message. A long one keeps its beginning and its end, where a refusal or a question usually is. */
 function messageLines(message: string | undefined, style: Style): string[] {
   const text = clean(message ?? '').trim();
   if (text === '') return [];
@@ -137,7 +141,7 @@ function messageLines(message: string | undefined, style: Style): string[] {
   return [...lines.slice(0, MESSAGE_END_LINES), style.paint('dim', ' '.repeat(20) + gap), ...lines.slice(-MESSAGE_END_LINES)];
 }
 
-/** A question is shown whole, because it cannot be answered from a part of it. */
+/** The tasks that need input. Each question is shown in full, because the user must answer it. */
 function inputPart({ tasks }: RunSummary, style: Style): string[] {
   const asking = tasks.filter(({ state }) => state === 'needs-input');
   if (asking.length === 0) return [];
@@ -156,7 +160,7 @@ function heldPart({ tasks }: RunSummary, style: Style): string[] {
   return ['', title(style, 'needs review', plural(held.length, 'change')), ...lines];
 }
 
-/** A held task with at most `max` of its reasons. */
+/** Renders a task that is held for review, with at most `max` of the reasons. */
 export function heldLines(task: Task, style: Style, max = Infinity): string[] {
   const { id, title: name, needsReview = [] } = task;
   const more = needsReview.length - max;
@@ -173,12 +177,12 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
   ];
 }
 
-/** Never wrapped: it is there to be copied. */
+/** The task's next command. It is never wrapped, so that it can be copied. */
 function nextLine({ next }: Task, style: Style): string[] {
   return next === undefined ? [] : [`      ${style.paint('dim', 'next:')} ${clean(next)}`];
 }
 
-/** Flaky tests, and why checks are red in a clone or cannot judge a change. */
+/** Warns about flaky tests, and about checks that fail in a clone or cannot judge a change. */
 function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
   const { unusable = [], notes = [] } = baseline ?? {};
@@ -244,7 +248,10 @@ function reasons(attempt: Attempt, style: Style): string[] {
   return more > 0 ? [...shown, `      ${style.paint('dim', `and ${more} more`)}`] : shown;
 }
 
-/** What was found and nobody was there to try: an offer, listed with its finding. */
+/**
+ * Whether the task is only a suggestion: Skein found it, and no agent attempted it. Tasks of the goal `red`, which repair failing
+ * checks, are never suggestions.
+ */
 export function isOffer(task: Pick<Task, 'given' | 'goal' | 'attempts' | 'state'>): boolean {
   return !task.given && task.goal !== null && task.goal !== 'red' && task.attempts.length === 0 && task.state === 'open';
 }
@@ -280,14 +287,14 @@ function openPart(summary: RunSummary, style: Style): string[] {
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
       ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
-      // That of a rejected attempt is listed with it.
+      // The message of a rejected attempt is already shown in the "rejected" section.
       ...(left[i]!.attempts.slice(-1).some(isRejected) ? [] : messageLines(left[i]!.lastMessage, style)),
       ...nextLine(left[i]!, style),
     ]),
   ];
 }
 
-/** A person's task that no agent may or can do. */
+/** Whether this is a user's task that no agent was allowed or able to attempt. */
 function isUntried({ state, goal, attempts, detail }: Task): boolean {
   return state === 'open' && goal === null && attempts.length === 0 && detail !== '';
 }
@@ -314,6 +321,7 @@ function forWhom(task: Task, summary: RunSummary): string {
   }
 }
 
+/** The report of a run without tasks: the repository's checks, the findings and the agents on PATH. */
 function whatIsHere(summary: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const verdicts = summary.baseline?.verdicts ?? [];
@@ -357,7 +365,7 @@ function whatIsHere(summary: RunSummary, style: Style): string[] {
   return lines;
 }
 
-/** What probes found, the first of each kind, each with the command that shows it; and what they measured. */
+/** Lists the first findings of each kind, each with a command that shows it, and then the probes' measurements. */
 function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const findings = probes.flatMap((probe) => probe.findings);
@@ -368,7 +376,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
       const some = findings.filter((finding) => finding.kind === kind);
       for (const finding of some.slice(0, FINDINGS_SHOWN)) {
         lines.push(...beside(style, `  ${clean(kind)}  `, 4 + kind.length, clean(finding.title), DETAIL_LINES));
-        lines.push(style.paint('dim', `      ${clean(finding.show)}`)); // never clipped: it is there to be copied
+        lines.push(style.paint('dim', `      ${clean(finding.show)}`)); // never truncated, so that it can be copied
       }
       const more = some.length - FINDINGS_SHOWN;
       if (more > 0) lines.push(style.paint('dim', `  and ${more} more ${kind} findings: skein runs show ${run} --json`));
@@ -390,7 +398,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   return lines;
 }
 
-/** How much the checks notice, beside every word that says they agreed. */
+/** The mutation score, which is shown beside passing checks to indicate how much they would detect. */
 export function detectionPower(summary: Pick<RunSummary, 'probes'>): string {
   const measure = summary.probes.flatMap((probe) => probe.measures).find((each) => each.name === 'detection-power');
   return measure === undefined ? 'not measured' : measure.text;
@@ -421,7 +429,7 @@ function names(verdicts: readonly Verdict[]): string {
   return verdicts.map((verdict) => clean(verdict.check)).join(', ');
 }
 
-/** The checks as they stand on what landed last, else on the base. */
+/** The check results on the last landed commit, or on the base commit if nothing landed. */
 function checksLine(summary: RunSummary, style: Style): string[] {
   const verdicts = tipVerdicts(summary) ?? summary.baseline?.verdicts ?? [];
   if (verdicts.length === 0) return [`${style.paint('strong', 'checks')}  ${style.paint('dim', 'none ran')}`];
@@ -461,7 +469,7 @@ function footer(summary: RunSummary, style: Style): string[] {
   return lines;
 }
 
-/** The open tasks of a run with all that is known, for whoever takes them over. */
+/** Lists a run's unfinished tasks with all their attempts, for a user who takes them over. */
 export function openTasks(summary: RunSummary, style: Style): string[] {
   const open = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
   const page = summary.report === null ? [] : [`${style.paint('strong', 'report'.padEnd(8))}${clean(summary.report)}`];

@@ -1,4 +1,4 @@
-/** From parsed flags to a prepared run: what `run` and `plan` do alike. Starts nothing. */
+/** Turns the flags, the environment and `skein.yaml` into a prepared run, for `skein run` and `skein plan`. It starts nothing. */
 import { resolve } from 'node:path';
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -17,7 +17,7 @@ export interface Ready {
   readonly file: SkeinFile;
 }
 
-/** `alone`: as if no agent had been asked for. */
+/** Prepares the run. With `alone`, it ignores the requested agents, so that an estimate is possible without them. */
 export async function prepareFrom(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<Ready>> {
   const here = await surface.openFleet(surface.cwd);
   if (!here.ok) return here;

@@ -1,4 +1,7 @@
-/** How `skein land` and `skein pr` have conflicts resolved: by the task's agent, within the daily budget, unless `--no-resolve` is given. */
+/**
+ * The conflict resolution options of `skein land` and `skein pr`. Unless `--no-resolve` is given, a task's agent resolves its
+ * conflicts within the daily budget.
+ */
 import type { ResolveOptions } from '../../../features/run/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';

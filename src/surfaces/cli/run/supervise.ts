@@ -1,6 +1,7 @@
 /**
- * Stays with a run until it ends: live on a terminal, one JSON line per event otherwise; Ctrl-C once lets work in hand finish,
- * twice stops at once; SIGTERM and a hang-up stop at once and leave a run that can be resumed.
+ * Follows a run until it ends, and prints its summary. Progress is a live display on a terminal, and otherwise one JSON line per
+ * event. The first Ctrl-C lets running tasks finish, and the second stops at once. SIGTERM and SIGHUP stop at once too, and the
+ * run can be resumed.
  */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
@@ -16,14 +17,14 @@ import { summarise, swarmIn } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
 
 export interface Watch {
-  /** Said before anything that costs money is started. */
+  /** Shows the plan, before anything that costs money is started. */
   plan(prepared: Prepared): void;
   follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
 }
 
-const FINDINGS_SHOWN = 3; // of one kind while it goes on; the report has all
+const FINDINGS_SHOWN = 3; // per kind during the run; the final report has more
 const AWAKE_MS = 60_000;
-const CLOCK_MS = 250; // the seconds on screen and the agents' steps; changes of the run come on their own
+const CLOCK_MS = 250; // refreshes the clock and the agents' steps; changes of the run are pushed
 
 export function watchOn(surface: Surface): Watch {
   return surface.stderr.isTTY ? terminalWatch(surface) : eventWatch(surface);
@@ -69,14 +70,14 @@ function terminalWatch(surface: Surface): Watch {
       const painter = new Painter((text) => surface.stderr.write(text));
       let before: RunView | null = null;
       const progress: Progress = new Map();
-      // The width is asked for each time: people resize.
+      // Read the terminal size each time, because it may have been resized.
       const show = (view: RunView, said: readonly string[] = []): void => {
         const now = styleOf(surface, surface.stderr);
         const linesMax = surface.stderr.rows - 4;
         const rows = Math.min(ROWS_MAX, linesMax);
         activity.poll(view);
         const details: Details = { of: (task) => activity.of(task), linesMax };
-        // Under 40 columns every line would wrap: then only what stays is said.
+        // Below 40 columns every line would wrap, so only the permanent lines are printed.
         const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress, details);
         painter.paint([...newsBetween(before, view, now), ...said], lines);
         before = view;
@@ -101,6 +102,7 @@ function terminalWatch(surface: Surface): Watch {
   };
 }
 
+/** Shows every change until the run ends, and turns signals into a drain or a kill. */
 async function until(
   live: LiveRun,
   surface: Surface,
@@ -125,7 +127,7 @@ async function until(
   });
   const unsubscribe = live.onChange(show);
   if ((live.address ?? null) !== null) say(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
-  const awake = surface.every(AWAKE_MS, () => {}); // whoever follows a run stays, whatever the run itself keeps open
+  const awake = surface.every(AWAKE_MS, () => {}); // keeps the process alive even if the run holds nothing open
   try {
     show(live.view());
     const last = await live.ended;
@@ -138,7 +140,7 @@ async function until(
   }
 }
 
-/** Follows a run to its end and says what came of it. */
+/** Follows a run to its end, prints its summary and returns its exit code. */
 export async function superviseRun(
   live: LiveRun,
   watch: Watch,

@@ -10,7 +10,10 @@ const MICRO = 1e6;
 const FLUSH_SPANS = 400; // the exporter drops what exceeds its queue
 const FAILURES: ReadonlySet<string> = new Set(['refused', 'conflict', 'agent-failed']);
 
-/** Call it when the session starts, and the function that it returns at the end. That resolves with warnings. */
+/**
+ * Call this when the session starts, and the returned function when it ends. That function exports the trace and resolves with
+ * any warnings.
+ */
 export function traceSession(first: RunView, surface: Surface): (last: RunView) => Promise<string[]> {
   const isResumed = first.run.sittings > 1;
   const startedAt = isResumed ? surface.now() : first.run.startedAt;

@@ -1,4 +1,4 @@
-/** A transcript's events as lines for a terminal. Nothing that an agent printed can drive the terminal. */
+/** Renders the events of an agent's transcript for a terminal. Control sequences in the agent's output are removed. */
 import type { TranscriptEvent } from '../../../features/run/transcripts.ts';
 import { clean, clip, clock, plural, type Style, type Tone } from '../../shared/terminal.ts';
 

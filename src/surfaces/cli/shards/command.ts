@@ -15,7 +15,7 @@ import { clusterSettings } from '../deployment.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { fleetShardLines, shardLines } from './text.ts';
 
-/** With the flags that only they take. */
+/** Each subcommand, with the flags that only it accepts. */
 const ACTIONS: Readonly<Record<string, readonly string[]>> = {
   status: ['store', 'nats'],
   init: [],

@@ -19,11 +19,11 @@ const LOG_NAME_CHARS_MAX = 200;
 interface Spawned {
   readonly name: string;
   readonly pid: number;
-  /** Where its output goes; null in the foreground. */
+  /** The path of the shard's log file, or null if it runs in the foreground. */
   readonly log: string | null;
 }
 
-/** What a background process tells the command that started it. */
+/** The message with which a background process reports its start to the parent. */
 interface StartReport {
   readonly error: string | null;
 }
@@ -94,7 +94,10 @@ async function definitionsOf(
   return { ok: true, value: new Map(chosen.map(([name, options]) => [name, { ...options, name: alias ?? name }])) };
 }
 
-/** Until all have stopped. The first signal retires them, and a second closes them. Resolves with what went wrong, or null. */
+/**
+ * Runs the shards in this process until all have stopped. The first signal retires them, and a second closes them. Resolves with
+ * an error message, or null.
+ */
 async function runHere(
   definitions: readonly ShardOptions[],
   surface: Surface,
@@ -127,7 +130,7 @@ async function reportStart(error: string | null): Promise<void> {
   await new Promise((done) => process.send!({ error } satisfies StartReport, done));
 }
 
-/** Resolves when the shard is open, or with why it is not. */
+/** Starts a detached process. Resolves once its shard is open, or with an error message. */
 function startInBackground(args: readonly string[], options: ShardOptions, surface: Surface): Promise<Spawned | string> {
   const { home, name, fleet = 'fleet' } = options;
   const log = join(home, 'logs', `${encodeURIComponent(`${fleet}-${name}`).slice(0, LOG_NAME_CHARS_MAX)}.log`);

@@ -1,4 +1,4 @@
-/** The table of shards and their health graph, for `skein shards status` and `skein status`. */
+/** Renders the table of shards and their health graph, for `skein shards status` and `skein status`. */
 import type { ShardReading, ShardsReading } from '../../../features/shards/inspect.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import type { FleetShardReading } from '../../../operations/fleet-shards.ts';
