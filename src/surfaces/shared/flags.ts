@@ -1,9 +1,10 @@
-/** The flags that several commands share, and the flag parser. Pure. */
+/** The flag parser, the declaration of a flag, and the flags that several commands share. Does no I/O. */
 import { parseArgs } from 'node:util';
+import { hint } from '../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { FLAG_KINDS, REVIEW_KINDS } from '../../core/protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
-import { hint } from './nearest.ts';
+import { type FlagType, PORT } from './flag-types.ts';
 
 export interface Flag {
   readonly type: 'boolean' | 'string';
@@ -11,13 +12,31 @@ export interface Flag {
   readonly short?: string;
   /** Placeholder of the value in help. */
   readonly value?: string;
-  /** Backticks mark code. */
+  /** The description in help. Backticks mark code. */
   readonly help: string;
   /** The default, as help shows it. The command itself applies it. */
   readonly default?: string;
-  /** Values that shell completion offers. The command itself validates them. */
+  /** Values that shell completion suggests. Others are valid too; to restrict them, use `accepts` with `oneOf`. */
   readonly choices?: readonly string[];
+  /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
+  readonly accepts?: FlagType;
+  /**
+   * Replaces `accepts` for a subcommand, which is the first argument. Null turns validation off. A key that ends in a slash, such
+   * as `halt/`, matches every argument with that prefix. `NO_SUBCOMMAND` matches a command line without arguments.
+   */
+  readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
+  /** Whether help states the range of the type. Limits that only guard against absurd values are not worth stating. */
+  readonly showsRange?: true;
+  /** Makes the flag mandatory. The error says what the value is, and gives a whole command line. */
+  readonly required?: { readonly what: string; readonly example: string };
+  /** Flags that must be given with this one. */
+  readonly needs?: readonly string[];
+  /** Flags that must not be given with this one. */
+  readonly excludes?: { readonly flags: readonly string[]; readonly because?: string };
 }
+
+/** The key of `acceptsIn` for a command line without arguments. No real argument can contain this character. */
+export const NO_SUBCOMMAND = '\0';
 
 export type Flags = Readonly<Record<string, Flag>>;
 
@@ -60,7 +79,12 @@ export const REMOTE: Flags = {
 };
 
 export const LISTEN = {
-  listen: { type: 'string', value: 'PORT', help: 'Serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+  listen: {
+    type: 'string',
+    value: 'PORT',
+    accepts: PORT,
+    help: 'Serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port',
+  },
 } as const satisfies Flags;
 
 /** The flags that open the console and the HTTP API to other machines. */
@@ -206,6 +230,10 @@ export const RUN: Flags = {
   ...FAIL_ON,
 };
 
+/**
+ * A validated command line. `words` are the positional arguments. `text` returns a flag's value as given, `all` the values of a
+ * repeatable flag, and `on` whether a boolean flag is set.
+ */
 export interface Parsed {
   readonly words: readonly string[];
   /** The command as it was given, quoted for a shell, with `more` flags added. */
@@ -213,9 +241,15 @@ export interface Parsed {
   text(name: string): string | null;
   all(name: string): readonly string[];
   on(name: string): boolean;
+  /** The value of a flag whose declared type yields a number, or null if the flag is not given. */
+  number(name: string): number | null;
+  /** The value as the flag's declared type converts it, or null if the flag is not given. */
+  value<T>(name: string): T | null;
+  /** The converted values of a repeatable flag. */
+  values<T>(name: string): readonly T[];
 }
 
-/** Every mistake is found here, before anything else happens. */
+/** Checks a command line against everything that its flags declare. With `--help`, only the syntax is checked. */
 export function parseFlags(command: string, args: readonly string[], flags: Flags, wordsMax: number): Outcome<Parsed> {
   const known = { ...flags, ...COMMON };
   const options = Object.fromEntries(
@@ -249,7 +283,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
     if (flag.type === 'string' && (token.value === undefined || token.value === ''))
       return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${command}`);
-    // `--agent --json` is a forgotten value, not an agent called --json.
+    // In `--agent --json` the value was forgotten; the agent is not called `--json`.
     if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? ''))
       return usage(`${token.rawName} needs a value before ${token.value}`, `--${token.name}=${token.value} if that is the value`);
     if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');
@@ -259,6 +293,21 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     const extra = positionals[wordsMax]!;
     return usage(`unexpected argument "${extra}" for skein ${command}`, `skein help ${command}`);
   }
+  const given = new Map(Object.entries(values).map(([name, value]) => [name, [value].flat().map(String)]));
+  const converted = new Map<string, readonly unknown[]>();
+  for (const [name, flag] of given.has('help') ? [] : Object.entries(flags)) {
+    const related = checkRelations(command, name, flags, given);
+    if (!related.ok) return related;
+    const type = declaredType(flag, positionals[0]);
+    if (type === null) continue;
+    const outcome = convertValues(command, name, type, given.get(name) ?? []);
+    if (!outcome.ok) return outcome;
+    converted.set(name, outcome.value);
+  }
+  const typed = <T>(name: string): readonly T[] => {
+    if (given.has(name) && !converted.has(name)) throw new Error(`skein ${command} declares no type for --${name}`);
+    return (converted.get(name) ?? []) as readonly T[];
+  };
   return {
     ok: true,
     value: {
@@ -270,11 +319,51 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),
       on: (name) => values[name] === true,
+      number: (name) => typed<number>(name)[0] ?? null,
+      value: <T>(name: string) => typed<T>(name)[0] ?? null,
+      values: typed,
     },
   };
 }
 
-/** For printing a command line: the value of `--store` or `--nats` may hold a password. */
+function declaredType({ accepts, acceptsIn = {} }: Flag, firstArgument: string | undefined): FlagType | null {
+  const key = firstArgument?.replace(/\/.*/s, '/') ?? NO_SUBCOMMAND;
+  return (Object.hasOwn(acceptsIn, key) ? acceptsIn[key] : accepts) ?? null;
+}
+
+/** Checks `required`, `needs` and `excludes` of one flag. */
+function checkRelations(command: string, name: string, flags: Flags, given: ReadonlyMap<string, unknown>): Outcome<null> {
+  const { required, needs = [], excludes } = flags[name]!;
+  if (!given.has(name))
+    return required === undefined
+      ? { ok: true, value: null }
+      : usage(`skein ${command} requires --${name} with ${required.what}`, required.example);
+  const missing = needs.filter((other) => !given.has(other));
+  if (missing.length > 0) {
+    const additions = missing.map((other) => `--${other} ${flags[other]!.accepts?.example ?? flags[other]!.value ?? ''}`.trim());
+    return usage(`--${name} needs ${needs.map((other) => `--${other}`).join(' and ')}`, `add ${additions.join(' ')}`);
+  }
+  const conflict = excludes?.flags.find((other) => given.has(other));
+  if (conflict === undefined) return { ok: true, value: null };
+  const reason = excludes?.because === undefined ? '' : `: ${excludes.because}`;
+  return usage(`--${name} cannot be combined with --${conflict}${reason}`, `pass either --${name} or --${conflict}`);
+}
+
+function convertValues(command: string, name: string, type: FlagType, texts: readonly string[]): Outcome<readonly unknown[]> {
+  const values = texts.map((text) => type.parse(text));
+  const invalid = texts[values.indexOf(null)];
+  if (invalid !== undefined) {
+    const advice = type.choices === undefined ? `, such as ${type.example}` : hint(invalid, type.choices);
+    return usage(`invalid --${name} "${invalid}": expected ${type.expected}${advice}`, type.next ?? `skein help ${command}`);
+  }
+  const keys = texts.flatMap((text) => type.uniqueKey?.(text) ?? []);
+  const repeated = keys.find((key, index) => keys.indexOf(key) < index);
+  return repeated === undefined
+    ? { ok: true, value: values }
+    : usage(`--${name} ${repeated} is given twice`, 'remove one of them');
+}
+
+/** Masks the credentials in a value of `--store` or `--nats`, so that the command line can be printed. */
 function withoutLogin(argument: string, index: number, all: readonly string[]): string {
   const isAddress = /^--(store|nats)=/.test(argument) || /^--(store|nats)$/.test(all[index - 1] ?? '');
   return isAddress
@@ -282,6 +371,7 @@ function withoutLogin(argument: string, index: number, all: readonly string[]): 
     : argument;
 }
 
+/** A failed outcome for a usage error (exit code 2). `what` states the mistake, and `next` what to do about it. */
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {
   return { ok: false, problem: { kind: 'usage', what, details: [], next } };
 }

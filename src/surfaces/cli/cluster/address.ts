@@ -1,13 +1,14 @@
 /** Reads the flags and variables that name a cluster. No message quotes a URL, which may hold a password. */
 import type { ClusterOptions } from '../../../features/fleet/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
+import type { Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { securityOf, securityVariable } from './security-variables.ts';
 
 const HELP = 'skein help up';
 
-/** From `--store` and `--nats`, or their variables. Null without a store. */
+/** Reads `--store` and `--nats`, or their environment variables. Returns null if no store is given. */
 export function givenAddress(
   flags: Parsed,
   surface: Surface,
@@ -27,7 +28,10 @@ export function givenAddress(
   return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
 }
 
-/** From `--region-store`, or else its variable, in which spaces separate the regions. Null without either. */
+/**
+ * Reads the database URL of each region from `--region-store`, or else from the space-separated `SKEIN_REGION_STORES`. Returns
+ * null if neither is set.
+ */
 export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
   const given = flags.all('region-store');
   const source = given.length > 0 ? '--region-store' : 'SKEIN_REGION_STORES';
@@ -41,7 +45,10 @@ export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonl
   return { ok: true, value: urls.size === 0 ? null : Object.fromEntries(urls) };
 }
 
-/** The options of `skein up` that make the process a node. Empty without a store. */
+/**
+ * Reads the options of `skein up` that make the process a cluster node. Without a store, only the encryption key source is
+ * allowed.
+ */
 export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
   const address = givenAddress(flags, surface);
   if (!address.ok) return address;
@@ -54,25 +61,14 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     if (stray === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
     return usage(`${stray} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
   }
-  const labels = new Map<string, string>();
-  for (const label of flags.all('label')) {
-    const [, name, value] = /^([^=]+)=(.+)$/s.exec(label) ?? [];
-    if (name === undefined) return usage(`--label takes NAME=VALUE, not "${label}"`, HELP);
-    if (labels.has(name)) return usage(`--label ${name} is given twice`, HELP);
-    labels.set(name, value!);
-  }
   const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
-  const [seconds, partitions] = [flags.text('lease-seconds'), flags.text('partitions')];
-  if (seconds !== null && !(/^[\d.]+$/.test(seconds) && Number(seconds) >= 0.5 && Number(seconds) <= 600))
-    return usage(`--lease-seconds takes a number from 0.5 to 600, not "${seconds}"`, HELP);
-  if (partitions !== null && !(/^[1-9]\d*$/.test(partitions) && Number(partitions) <= 256))
-    return usage(`--partitions takes a whole number from 1 to 256, not "${partitions}"`, HELP);
+  const [seconds, partitions] = [flags.number('lease-seconds'), flags.number('partitions')];
   const value = {
     ...address.value,
-    labels: Object.fromEntries(labels),
+    labels: Object.fromEntries(flags.values<Pair>('label')),
     ...(node === null ? {} : { node }),
-    ...(seconds === null ? {} : { leaseMs: Math.round(Number(seconds) * 1000) }),
-    ...(partitions === null ? {} : { partitions: Number(partitions) }),
+    ...(seconds === null ? {} : { leaseMs: Math.round(seconds * 1000) }),
+    ...(partitions === null ? {} : { partitions }),
   };
   return { ok: true, value };
 }

@@ -1,9 +1,12 @@
-/** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
+/**
+ * `skein verify`: recomputes the hashes and signatures of one ledger, or of all in a state directory or cluster, and reports any
+ * tampering. It can also print a checkpoint or an inclusion proof. In a report, `sound` means that verification passed, and
+ * `witnessed` says how much of a ledger a witness has countersigned.
+ */
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
-import { failure } from '../../../platform/problem.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -13,8 +16,6 @@ import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-out
 
 export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
-  if (flags.text('to') !== null && !flags.on('checkpoint'))
-    throw failure('usage', '--to needs --checkpoint', 'skein verify --all --checkpoint --to s3://BUCKET/KEY');
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);

@@ -14,7 +14,7 @@ import { operateOnHistory } from '../deployment.ts';
 export interface FleetResults<T> {
   readonly user: string;
   readonly fleets: readonly (T & { readonly fleet: string })[];
-  /** Of all fleets, and the fleets that could not be asked. */
+  /** What could not be reached within each fleet, and the fleets that could not be reached at all. */
   readonly unreached: readonly string[];
 }
 
@@ -24,8 +24,7 @@ export async function inEachFleet<T extends { readonly unreached: readonly strin
   surface: Surface,
   act: (users: ServedUsers, user: string) => Promise<T>,
 ): Promise<FleetResults<T>> {
-  const user = flags.text('user') ?? '';
-  if (user === '') throw failure('usage', `skein ${command} needs the id of an end user`, `skein ${command} --user ID`);
+  const user = flags.text('user')!;
   const [cluster, named] = [unwrap(givenAddress(flags, surface)), flags.text('fleet')];
   const home = unwrap(homeOf(flags, surface, { create: cluster !== null }));
   const { names, unreadable } =

@@ -12,7 +12,6 @@ import { eventOf, type FlowEvent } from './flow-events.ts';
 const PAGE = 2000;
 const POLL_MS = 250;
 const LAST_DEFAULT = 100;
-const LAST_MAX = 100_000;
 
 type Filter = (event: FlowEvent) => boolean;
 
@@ -21,7 +20,7 @@ interface Tail extends FlowLedger {
   next: number;
 }
 
-/** `only`: the name of an agent, or the beginning of a message id. */
+/** Prints the last events, and with `--follow` the new ones. `only` restricts them to an agent's name or a message id prefix. */
 export async function printLogs(
   { ledgers, agents, unreadable }: FlowLogs,
   only: string | undefined,
@@ -30,9 +29,7 @@ export async function printLogs(
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   for (const problem of unreadable) surface.stderr.write(`${clean(problem)}\n`);
-  const last = Number(flags.text('last') ?? LAST_DEFAULT);
-  if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
-    throw failure('usage', `--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000');
+  const last = flags.number('last') ?? LAST_DEFAULT;
   const filter = unwrap(filterOf(only, agents));
   const tails = ledgers.map((ledger): Tail => ({ ...ledger, next: 0 }));
   const fleets = [...new Set(ledgers.map(({ fleet }) => fleet))];
@@ -46,7 +43,7 @@ export async function printLogs(
     }
   };
   try {
-    // One more than is shown tells whether earlier ones exist.
+    // Read one extra event to learn whether earlier ones exist.
     const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter)));
     const past = ofEach.flat().toSorted((a, b) => a.at - b.at);
     const events = past.slice(Math.max(0, past.length - last));
@@ -99,13 +96,13 @@ async function eventsIn(ledger: FlowLedger, from: number, count: number): Promis
   return partition === undefined ? events : events.map((event) => ({ ...event, partition }));
 }
 
-/** Until a signal arrives. A fleet that stops is followed on, because it may be restarting. */
+/** Prints new events until a signal arrives. It continues when a fleet stops, because the fleet may be restarting. */
 async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent[]) => void, surface: Surface): Promise<void> {
   const ended = Promise.withResolvers<void>();
   const stopListening = surface.onSignal(() => ended.resolve());
   const poll = async (): Promise<void> => {
     for (const tail of tails) {
-      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot hold the loop
+      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot keep this loop running
       for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
     }

@@ -1,4 +1,7 @@
-/** `skein memory group`: makes memories the members of a consensus group. */
+/**
+ * `skein memory group`: configures memories as members of a consensus group. A member is named by its card (a replica's public
+ * identity) or by a local host name.
+ */
 import {
   type ConsensusGroup,
   groupProblem,
@@ -20,7 +23,7 @@ const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft
 const HOST_NAME = /^\w[\w.-]{0,31}$/;
 const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
 
-/** Every memory of this state directory that is among the members joins. A member that is a host name is created here. */
+/** Every listed memory of this state directory joins the group. A memory that is listed by host name is created if necessary. */
 export async function group(home: string, [word]: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const protocol = PROTOCOLS.find((each) => each === word);
   if (protocol === undefined)
@@ -35,9 +38,8 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
     return usage(`"${wrong.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
   const repeated = given.find((each, i) => given.indexOf(each) !== i);
   if (repeated !== undefined) return usage(`the member "${repeated.slice(0, 60)}" is listed twice`, EXAMPLE);
-  const text = flags.text('quorum');
-  if (text !== null && !/^\d{1,9}$/.test(text)) return usage(`--quorum ${text} is not a number of members`, '--quorum 3');
-  const problem = groupProblem(protocol, given.length, text === null ? undefined : Number(text));
+  const wanted = flags.number('quorum');
+  const problem = groupProblem(protocol, given.length, wanted ?? undefined);
   if (problem !== null) return usage(problem, 'skein help memory');
 
   const existing = memoryTargets(home);
@@ -56,7 +58,7 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
   }
   if (local.length === 0)
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
-  const consensus = { protocol, members, ...(text === null ? {} : { quorum: Number(text) }) };
+  const consensus = { protocol, members, ...(wanted === null ? {} : { quorum: wanted }) };
   for (const target of local) await (await openMemory({ ...optionsOf(target), consensus, brief: true })).close();
   /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;
@@ -68,7 +70,7 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
   );
 }
 
-/** Opening a plain memory with a passphrase would encrypt it, as in `withMemory`. */
+/** The options for opening a memory. An unencrypted named memory gets no passphrase, which would encrypt it. */
 export function optionsOf({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -1,7 +1,9 @@
-/** What verbs for a live mesh share: the request over its control socket, and its sentences on a terminal. */
+/**
+ * The client that the commands for a numbered mesh share. It sends a request over the running mesh's control socket and prints
+ * the answer, whose `says` field holds the lines of text.
+ */
 import {
   callMesh,
-  MESH_STRATEGIES,
   MESH_SYNTHETIC,
   type DeskAnswer,
   type DeskRequest,
@@ -12,72 +14,55 @@ import { targetWord } from '../../../operations/mesh-targets.ts';
 import { meshPlace, type Problem } from '../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { meshDocument } from '../../shared/documents.ts';
+import type { Quorum, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { instantOf } from './instant.ts';
-import { QUORUM_WANTED, quorumOf } from './member-flags.ts';
 import { meshFrame, meshNews } from './view.ts';
 import { refusalToLoosen } from '../confirmation.ts';
-import { hint } from '../../shared/nearest.ts';
 import { Painter } from '../run/progress.ts';
 import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 type Members = typeof import('./members.ts');
 
-/** Verbs whose plan is shown before they are carried out. */
+/** Commands whose plan is shown before they are carried out. */
 const PLANNED = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
 const LOOSENS = new Set(['thaw', 'add', 'include']);
 
 const FOLLOW_MS = 500;
 const LOOK_MS = 1_000;
 
-/** Where no repository is, `skein freeze` and `thaw` mean the mesh that lives here; null: there is none either. */
+/**
+ * Outside a repository, `skein freeze` and `thaw` apply to the mesh that runs in this directory. Returns null in a repository, or
+ * if no mesh runs.
+ */
 export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
   if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(meshPlace(surface.cwd))) return null;
   return askMesh({ verb, target: targetWord(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
 
-/** What `broadcast`, `ask` and `delegate` share: who is meant, when, and how urgent it is. */
+/** Runs `broadcast`, `ask` or `delegate`, with the target, timing and priority from the flags. */
 export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const wrong = (name: string, wants: string): Error =>
-    failure('usage', `invalid --${name} "${flags.text(name)}": expected ${wants}`, `skein help ${request.verb}`);
-  const number = (name: string): number | null => (flags.text(name) === null ? null : Number(flags.text(name)));
-  const [sample, minutes, priority] = [number('sample'), number('minutes'), flags.text('priority')];
-  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) throw wrong('sample', 'a positive number of agents');
-  if (minutes !== null && !(minutes > 0)) throw wrong('minutes', 'a positive number of minutes');
-  if (priority !== null && !/^[0-3]$/.test(priority))
-    throw wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
-  const quorum = flags.text('quorum') === null ? null : quorumOf(flags.text('quorum')!);
-  if (quorum === null && flags.text('quorum') !== null) throw wrong('quorum', QUORUM_WANTED);
+  const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
-  const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
-  if (at === null && flags.text('at') !== null) throw wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
-  const known: readonly string[] = MESH_STRATEGIES[request.verb] ?? [];
-  const stages = flags
-    .text('stages')
-    ?.split(',')
-    .map((each) => each.trim());
-  const strategy = flags.text('strategy')?.replaceAll('_', '-') ?? (stages === undefined ? undefined : 'pipeline');
-  if (strategy !== undefined && !known.includes(strategy))
-    throw wrong('strategy', `one of ${known.join(', ')}${hint(strategy, known)}`);
+  const [quorum, at] = [flags.value<Quorum>('quorum'), flags.value<TargetTime>('at')?.(surface.now()) ?? null];
+  const stages = flags.value<string[]>('stages') ?? undefined;
+  const strategy = flags.value<DeskRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
   if (stages !== undefined && strategy !== 'pipeline')
     throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
-  if (stages?.includes('') === true) throw wrong('stages', 'a list of capabilities such as database,reasoning');
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
     throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
-  if (flags.on('hedge') && at !== null) throw failure('usage', '--hedge excludes --at', 'skein help ask');
   const asked: DeskRequest = {
     ...request,
     text: flags.words.join(' '),
     ...(target === undefined ? {} : { target }),
     ...(capability === null ? {} : { capability }),
     ...(sample === null ? {} : { sample }),
-    ...(strategy === undefined ? {} : { strategy: strategy as DeskRequest['strategy'] & {} }),
+    ...(strategy === undefined ? {} : { strategy }),
     ...(stages === undefined ? {} : { stages }),
     ...(minutes === null ? {} : { minutes }),
     ...(quorum === null ? {} : { quorum }),
     ...(flags.on('hedge') ? { hedge: true } : {}),
-    ...(priority === null ? {} : { priority: Number(priority) as 0 | 1 | 2 | 3 }),
+    ...(priority === null ? {} : { priority }),
     ...(at === null ? {} : { at }),
     ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),
   };
@@ -85,8 +70,9 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
 }
 
 /**
- * The commands for a fleet's members, if the command is about those: a flag names a fleet, or one runs and no numbered mesh does.
- * With `isMember`, the argument cannot be a target of a numbered mesh, so a running fleet comes first.
+ * Loads the commands for a fleet's members if they apply: a flag names a fleet, or a fleet runs and no numbered mesh does.
+ * Otherwise returns null. `isMember` means that the argument cannot be a target of a numbered mesh, so a running fleet takes
+ * precedence.
  */
 export async function membersInstead(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
   const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
@@ -95,7 +81,7 @@ export async function membersInstead(flags: Parsed, surface: Surface, isMember =
   return isNamed || (await members.hasFleet(flags, surface)) ? members : null;
 }
 
-/** One request, one answer; exit 1 when the mesh could not do it. */
+/** Sends one request and prints the answer. Exits with 1 if the mesh could not carry it out. */
 export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = meshPlace(surface.cwd);
@@ -119,7 +105,10 @@ export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surf
   return follow(request.verb, answer, jobs, place, json, surface);
 }
 
-/** The mesh, every second, until `left`; what happened stays above it. Answers why it could not be asked any more. */
+/**
+ * Redraws the mesh's status every second until `left` resolves, and prints events above it. Returns the problem if the mesh
+ * becomes unreachable, and otherwise null.
+ */
 export async function watchMesh(surface: Surface, left: Promise<unknown>): Promise<Problem | null> {
   const painter = new Painter((text) => surface.stdout.write(text));
   const style = styleOf(surface, surface.stdout);
@@ -137,7 +126,7 @@ export async function watchMesh(surface: Surface, left: Promise<unknown>): Promi
   }
 }
 
-/** Until all of these jobs and the stages after them are over, or somebody leaves: then they go on. */
+/** Polls the jobs and their later stages until all have ended. A signal stops the polling, and the jobs continue. */
 async function follow(
   verb: string,
   begun: DeskAnswer,
@@ -174,7 +163,7 @@ async function follow(
       }
       if (isWatched) painter.paint([], meshLines(all, style));
       const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
-      // What a stage said stays above the one that follows it.
+      // Keep the output of a finished stage above that of the next.
       for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
       jobs = next;
       // oxlint-disable-next-line no-await-in-loop

@@ -1,4 +1,7 @@
-/** `skein subscribe`: prints a fleet's outputs as JSON lines. The cursor passes an output once its line is written. */
+/**
+ * `skein subscribe`: prints a fleet's outputs as JSON lines. The stored cursor advances past an output only after its line is
+ * written.
+ */
 import { consume } from '../../../../features/fleet/subscriptions.ts';
 import { failure } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -6,12 +9,14 @@ import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const misuse = (what: string): Error => failure('usage', what, 'skein help subscribe');
   const [name, ...words] = flags.words;
-  const from = flags.text('from') as 'earliest' | 'latest' | null;
-  if (name === undefined) throw misuse('skein subscribe needs a name for the subscription, under which its cursor is stored');
-  if (from !== null && from !== 'earliest' && from !== 'latest')
-    throw misuse(`--from is earliest or latest, not "${flags.text('from')}"`);
+  const from = flags.value<'earliest' | 'latest'>('from');
+  if (name === undefined)
+    throw failure(
+      'usage',
+      'skein subscribe needs a name for the subscription, under which its cursor is stored',
+      'skein help subscribe',
+    );
   return withFleet('subscribe', flags, surface, async (connection) => {
     const { name: fleet, outputs } = connection.fleet;
     const types: string[] = [];
@@ -40,7 +45,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-/** Not through the surface, which hides a write that failed. */
+/** Writes directly to stdout, because `surface.stdout` hides a failed write and the cursor would still advance. */
 function writeLine(value: unknown): Promise<void> {
   return new Promise((resolve, reject) =>
     process.stdout.write(`${JSON.stringify(value)}\n`, (error) => (error ? reject(error) : resolve())),

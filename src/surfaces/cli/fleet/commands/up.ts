@@ -12,10 +12,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const refused = (problem: Problem): ExitCode => fail(surface, json, problem);
   const envFiles = flags.all('env-file');
-  // Before the settings, which SKEIN_STORE and others may come from.
+  // Apply environment files first, because they may set `SKEIN_STORE` and other settings.
   const applied = applyEnvFiles(envFiles, surface.cwd);
   if (!applied.ok) return refused(applied.problem);
-  const settings = serviceSettings('up', flags, surface);
+  const settings = serviceSettings(flags, surface);
   if (!settings.ok) return refused(settings.problem);
   const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
   const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd, envFiles);

@@ -1,4 +1,4 @@
-/** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
+/** `skein operators`: shows and changes the keys that may halt, and how many operators must agree to lift a halt. */
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
@@ -21,18 +21,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
     const [path] = words;
     if (path === undefined)
       throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
-    const { operatorKey } = await import('../../../../platform/index.ts'); // on whatever machine its owner sits at
+    // Needs no deployment, so it works on the operator's own machine.
+    const { operatorKey } = await import('../../../../platform/index.ts');
     const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
-  const [needs, key] = [flags.text('needs') ?? '1', keyOf(flags, surface)];
+  const key = keyOf(flags, surface);
   if (what === 'set' && signers.length === 0)
     throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
-  if (what === 'set' && !/^[1-9]\d?$/.test(needs))
-    throw failure('usage', `--needs must be a number from 1 to 99, not "${needs}"`, SET);
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
-    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: Number(needs) }, key),
+    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
@@ -44,7 +43,7 @@ function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsRep
   const people = operators.filter(({ role }) => role !== HALTS_ONLY);
   const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
   const width = Math.max(...named.map(({ name }) => name.length));
-  // Never shortened: a key is there to be copied.
+  // Keys are never truncated, so that they can be copied.
   const rows = named.map(
     ({ name, publicKey: key, you }) =>
       `${style.paint('strong', name.padEnd(width))}  ${key === ANY_KEY ? 'anyone who can write to the database' : key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,

@@ -1,4 +1,7 @@
-/** `skein mesh`: starts and ends a mesh on this machine, and what only a mesh can do. Anything else is a sentence to it. */
+/**
+ * `skein mesh`: starts, stops and administers a numbered mesh on this machine, and dispatches the subcommands for a fleet's
+ * members. Arguments that are no subcommand are sent to the mesh as a natural-language sentence.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join, resolve as path } from 'node:path';
 import {
@@ -14,10 +17,11 @@ import { targetWord } from '../../../../operations/mesh-targets.ts';
 import { meshPlace } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
-import { portOf, settingsOf } from '../../config/config.ts';
+import { settingsOf } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, membersInstead, once, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
+import { AGENTS_MAX } from '../../help/mesh-flags.ts';
 import { checkFlags } from '../member-flags.ts';
 import { windowsOf } from '../on-call.ts';
 import { saySentence } from '../sentence.ts';
@@ -50,9 +54,8 @@ const ACTIONS = [
   'act',
   'gather',
 ];
-const AGENTS_MAX = 1_000_000;
 const GONE_LOOK_MS = 100;
-const GONE_LOOKS_MAX = 600; // one that is still starting is up first
+const GONE_LOOKS_MAX = 600; // generous, because a mesh that is still starting finishes that first
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -73,7 +76,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'down': {
       const code = await askMesh({ verb: 'down' }, flags, surface);
       if (code !== 0) return code;
-      // Whoever restores a backup next, or starts a mesh, finds its files closed.
+      // Wait until the mesh has closed its files, so that a restore or a new mesh can follow immediately.
       for (let looks = 0; looks < GONE_LOOKS_MAX && meshIsLive(meshPlace(surface.cwd)); looks++)
         // oxlint-disable-next-line no-await-in-loop -- one look after another
         await once(surface, GONE_LOOK_MS);
@@ -84,13 +87,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
     case 'conflicts': {
-      const [type, hours, before] = [flags.text('type'), flags.text('hours'), flags.text('before')];
-      if (hours !== null && !(Number(hours) > 0))
-        throw failure('usage', `invalid --hours "${hours}": expected a positive number`, 'skein mesh conflicts --hours 24');
+      const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
       const asked = {
         ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
-        ...(hours === null ? {} : { hours: Number(hours) }),
+        ...(hours === null ? {} : { hours }),
         ...(before === null ? {} : { before }),
       };
       return askMesh({ verb: 'conflicts', open: flags.on('open'), ...asked }, flags, surface);
@@ -112,9 +113,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
         throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
-      const agentClass = (flags.text('class') ?? 'A').toUpperCase();
-      if (!/^[A-F]$/.test(agentClass))
-        throw failure('usage', `invalid --class "${flags.text('class')}": expected A to F`, 'skein mesh add 1000 --class C');
+      const agentClass = flags.value<string>('class') ?? 'A';
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
     }
     case 'exclude':
@@ -212,17 +211,7 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const place = meshPlace(surface.cwd);
-  const agents = Number(flags.text('agents') ?? 30_000);
-  if (!Number.isInteger(agents) || agents < 60 || agents > AGENTS_MAX)
-    throw failure(
-      'usage',
-      `invalid --agents "${flags.text('agents')}": expected 60 to ${AGENTS_MAX}`,
-      'skein mesh up --agents 30000',
-    );
-  const hosts = Number(flags.text('hosts') ?? 2);
-  if (!Number.isInteger(hosts) || hosts < 1 || hosts > 64)
-    throw failure('usage', `invalid --hosts "${flags.text('hosts')}": expected 1 to 64`, 'skein mesh up --hosts 2');
-  const port = unwrap(portOf(flags));
+  const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(
     programsFor(flags.all('agent'), flags.all('pass-env'), {
@@ -239,7 +228,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   let end = (): void => {};
   const over = new Promise<void>((resolve) => (end = resolve));
   const server = await serveMesh(place, () => end()).catch((error: unknown) => {
-    if (meshIsLive(place)) return null; // started in the same moment
+    if (meshIsLive(place)) return null; // another mesh started at the same time
     throw error;
   });
   if (server === null) throw new ProblemError(taken);
@@ -273,7 +262,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       `${look.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
       ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
-    // Nobody looks at a panel in a file; whoever has a terminal sees the same as by `skein top`.
+    // On a terminal, show the same live view as `skein top`.
     if (!json) void watchMesh(surface, over);
     await over;
     forget();

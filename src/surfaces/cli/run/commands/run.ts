@@ -1,7 +1,6 @@
-/** `skein run`: prepares, says what it may cost, starts, stays until the end. */
+/** `skein run`: prepares a run, shows its plan and limits, starts it, and supervises it until it ends. */
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
-import { portOf } from '../../config/config.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareFrom } from '../request.ts';
@@ -15,18 +14,20 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const ready = await prepareFrom(flags, surface);
   if (!ready.ok) return failAlone(flags, ready.problem, surface, json);
   const { fleet, prepared, settings } = ready.value;
-  const port = unwrap(portOf(flags));
   const nobody = noAgent(prepared, flags);
   if (nobody !== null) return failRehearsed(ready.value, nobody, surface, json);
 
   const watch = watchOn(surface);
   watch.plan(prepared);
-  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: port }));
+  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen') }));
   const { agentsFound, notes } = prepared;
   return superviseRun(live, watch, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }
 
-/** Tasks without anybody to do them: the programs found are named, not started, because they cost money. */
+/**
+ * Returns a problem if there are tasks but no general-purpose agent. Agents found on PATH are suggested and never started,
+ * because they cost money.
+ */
 function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
