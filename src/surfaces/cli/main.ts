@@ -27,8 +27,8 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   if (!flags.ok) return fail(surface, json, flags.problem);
   if (flags.value.on('help')) return help(name, surface);
   try {
-    const { verb } = await command.load();
-    const ending = Promise.resolve().then(() => verb(flags.value, surface, COMMANDS));
+    const handler = await command.load();
+    const ending = Promise.resolve().then(() => handler(flags.value, surface, COMMANDS));
     return await conclude(surface, wantsJson(surface, flags.value.on('json')), ending);
   } catch (error) {
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);

@@ -10,7 +10,7 @@ import { givenAddress } from './address.ts';
 
 const EXAMPLE = 'skein migrate support --store postgres://...';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function migrateCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [fleet] = flags.words;
   if (fleet === undefined) throw failure('usage', 'skein migrate requires the name of a fleet', EXAMPLE);
   const home = unwrap(homeOf(flags, surface));

@@ -13,7 +13,7 @@ const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 
 type Report = readonly [document: object, lines: readonly string[]];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function clusterCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const refuse = (what: string, next = 'skein help cluster'): Error => failure('usage', what, next);
   const [action = 'members', node] = flags.words;
   const [ttl, to] = [flags.number('ttl-seconds'), flags.text('to')];

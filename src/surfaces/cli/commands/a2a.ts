@@ -9,7 +9,7 @@ import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surfa
 import { plural } from '../../shared/terminal.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const publicUrl = flags.text('public-url');

@@ -9,7 +9,7 @@ import { backupKey, stepsOn } from '../steps.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, plural } from '../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein backup needs the file to write', 'skein backup FILE');
   const passphrase = backupKey(surface, flags.on('keys'));

@@ -4,7 +4,7 @@ import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
 import type { Commands } from '../help/command.ts';
 import { SHELLS } from '../help/completion.ts';
 
-export async function verb(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> {
+export async function completionCommand(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> {
   const json = flags.on('json'); // a shell would execute an error document on stdout
   const [shell = ''] = flags.words;
   if (!Object.hasOwn(SHELLS, shell)) {

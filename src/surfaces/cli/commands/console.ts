@@ -9,7 +9,7 @@ import { homeOf } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { startApiServer } from '../api-server.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function consoleCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const home = unwrap(homeOf(flags, surface, { create: flags.text('home') === null }));

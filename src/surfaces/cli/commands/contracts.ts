@@ -26,7 +26,7 @@ import { type Cell, clean, plural, type Style, symbol, table, wrap } from '../..
 const ACTIONS = ['list', 'show', 'check', 'asyncapi'];
 const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any real contract
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function contractsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'list', first, second] = flags.words;
   const registry = catalogue();
   const wrong = misuse(action, [first, second].filter((word) => word !== undefined).length);

@@ -22,7 +22,7 @@ const ACTIONS = ['list', 'groups', 'show', 'retry', 'drop'];
 const SHOWN_MAX = 200; // text output only; the JSON document lists all
 const BYTES_SHOWN_MAX = 4000;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', word] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
   // The first step to repeat. An empty string repeats all steps, and undefined continues at the failed one.

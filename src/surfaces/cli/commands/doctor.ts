@@ -28,7 +28,7 @@ const NO_REPOSITORY: Finding = {
   next: 'skein init --fleet, or change into a repository',
 };
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function doctorCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = homeOf(flags, surface);
   const cluster = flags.on('local') ? null : clusterAddress(flags, surface);

@@ -13,7 +13,7 @@ import { operateOnHistory } from '../deployment.ts';
 /** Kinds of lines that are derived, and so cite neither a ledger entry nor the journal. */
 const NOTES: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [subject, named] = [flags.words[0], flags.text('run')];
   if (subject === undefined)
     throw failure(

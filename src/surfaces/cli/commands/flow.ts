@@ -31,7 +31,7 @@ type Reading = FlowReading & { readonly nodes?: readonly string[] };
 const DATA_SHOWN_MAX = 300;
 const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function flowCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'list', name = null] = flags.words;
   if (!ACTIONS.includes(action))

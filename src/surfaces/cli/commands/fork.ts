@@ -7,7 +7,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function forkCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(here, flags.words[0]));
   const forked = await here.fork(run, flags.number('at')!);

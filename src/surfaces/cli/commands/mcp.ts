@@ -9,7 +9,7 @@ import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surfa
 import { clusterSettings } from '../deployment.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runFlags = flags.on('run') ? flagsOfRun(flags) : null;
   // A project's own MCP configuration may start this command in the clone of an attempt.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);

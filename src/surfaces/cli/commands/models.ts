@@ -13,7 +13,7 @@ const PORT = 4321;
 const SERVERS_MAX = 64; // each gets a health check every five seconds
 const LOOK_MS = 1_000;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const wrong = (what: string, next = EXAMPLE): Error => failure('usage', what, next);
   const [what = 'nothing', ...addresses] = flags.words;
   if (what !== 'serve') throw wrong(`expected "serve" and the URLs of your model servers, got ${what}`);

@@ -37,7 +37,7 @@ interface Here extends StoredPolicy {
 /** Loaded on demand, because no other command needs the Cedar engine. */
 const platform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function policyCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [subverb = 'check', word] = flags.words;
   if (!SUBVERBS.includes(subverb)) {

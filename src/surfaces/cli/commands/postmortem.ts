@@ -10,7 +10,7 @@ import { formatPostmortem } from './postmortem-markdown.ts';
 
 const EXAMPLE = 'skein postmortem --since 2h --markdown';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function postmortemCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = flags.on('json') || (!flags.on('markdown') && wantsJson(surface, false));
   return conclude(surface, json, postmortem(flags, surface));
 }

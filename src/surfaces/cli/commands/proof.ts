@@ -14,7 +14,7 @@ import { textOf } from './verify-output.ts';
 
 const VERBS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function proofCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [id, file] = [flags.words[0], flags.text('check')];
   if ((id === undefined) === (file === null))
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');

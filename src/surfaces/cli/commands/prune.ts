@@ -12,7 +12,7 @@ import { parseAge } from '../../../operations/age.ts';
 
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [age, host, dryRun] = [flags.text('older-than')!, flags.words[0] ?? null, flags.on('dry-run')];
   const ageMs = parseAge(age);
   if (ageMs === null) throw failure('usage', `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`, EXAMPLE);

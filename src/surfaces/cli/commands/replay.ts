@@ -8,7 +8,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function replayCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(here, flags.words[0]));
   // `lives` counts the run's sessions, which the JSON document calls `sittings`.

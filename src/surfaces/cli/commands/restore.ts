@@ -9,7 +9,7 @@ import { backupKey, stepsOn } from '../steps.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function restoreCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein restore requires a backup file', 'skein restore FILE');
   const passphrase = backupKey(surface, flags.on('keys'));

@@ -15,7 +15,7 @@ interface Failed extends SimulatedSeed {
   readonly shrunk: SimulatedFailure;
 }
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function simulateCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshVerb(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const ofMesh = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));

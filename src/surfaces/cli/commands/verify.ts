@@ -14,7 +14,7 @@ import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-output.ts';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))

@@ -44,7 +44,7 @@ export const AUDIT: Commands = {
       ['skein verify 12 --against run-12.checkpoint', 'Verify against it later'],
     ],
     guide: 'guides/audit.md',
-    load: () => import('../commands/verify.ts'),
+    load: async () => (await import('../commands/verify.ts')).verifyCommand,
   },
   proof: {
     usage: '<id> | --check <file>',
@@ -90,7 +90,7 @@ export const AUDIT: Commands = {
       ['skein proof --check proof.json --keys host.pub', 'Check it on another machine'],
     ],
     guide: 'guides/audit.md#prove-one-message',
-    load: () => import('../commands/proof.ts'),
+    load: async () => (await import('../commands/proof.ts')).proofCommand,
   },
   postmortem: {
     usage: '[run | fleet]',
@@ -111,7 +111,7 @@ export const AUDIT: Commands = {
       ['skein postmortem 12 --markdown > postmortem.md', 'Save the post-mortem of run 12'],
     ],
     guide: 'guides/audit.md#write-a-post-mortem',
-    load: () => import('../commands/postmortem.ts'),
+    load: async () => (await import('../commands/postmortem.ts')).postmortemCommand,
   },
   replay: {
     usage: '[run]',
@@ -123,7 +123,7 @@ export const AUDIT: Commands = {
     flags: {},
     examples: [['skein replay 12', 'Replay run 12']],
     guide: 'guides/audit.md',
-    load: () => import('../commands/replay.ts'),
+    load: async () => (await import('../commands/replay.ts')).replayCommand,
   },
   fork: {
     usage: '[run]',
@@ -143,7 +143,7 @@ export const AUDIT: Commands = {
     },
     examples: [['skein fork 12 --at 40', 'Fork run 12 at entry 40']],
     guide: 'guides/audit.md',
-    load: () => import('../commands/fork.ts'),
+    load: async () => (await import('../commands/fork.ts')).forkCommand,
   },
   dlq: {
     usage: '[list | groups | show | retry | drop] [letter]',
@@ -187,7 +187,7 @@ export const AUDIT: Commands = {
       ['skein dlq retry --all --error timeout --since 2h', 'Retry those that match, after a confirmation'],
     ],
     guide: 'guides/durable-execution.md#dead-letters',
-    load: () => import('../commands/dlq.ts'),
+    load: async () => (await import('../commands/dlq.ts')).dlqCommand,
   },
   prune: {
     usage: '[host]',
@@ -213,7 +213,7 @@ export const AUDIT: Commands = {
       ['skein prune shop --older-than 30d', 'Prune the flow `shop`'],
     ],
     guide: 'guides/audit.md#limit-the-size-of-history',
-    load: () => import('../commands/prune.ts'),
+    load: async () => (await import('../commands/prune.ts')).pruneCommand,
   },
   migrate: {
     usage: '<fleet>',
@@ -229,7 +229,7 @@ export const AUDIT: Commands = {
     },
     examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
     guide: 'guides/operations.md#audit-the-history',
-    load: () => import('../cluster/import.ts'),
+    load: async () => (await import('../cluster/import.ts')).migrateCommand,
   },
   backup: {
     usage: '<file>',
@@ -245,7 +245,7 @@ export const AUDIT: Commands = {
     },
     examples: [['skein backup ../project.backup', 'Write a backup']],
     guide: 'guides/audit.md#back-up-and-restore',
-    load: () => import('../commands/backup.ts'),
+    load: async () => (await import('../commands/backup.ts')).backupCommand,
   },
   restore: {
     usage: '<file>',
@@ -265,6 +265,6 @@ export const AUDIT: Commands = {
     },
     examples: [['skein restore ../project.backup', 'Restore into a new clone']],
     guide: 'guides/audit.md#back-up-and-restore',
-    load: () => import('../commands/restore.ts'),
+    load: async () => (await import('../commands/restore.ts')).restoreCommand,
   },
 };

@@ -16,7 +16,7 @@ export interface Command {
   readonly examples: readonly (readonly [commandLine: string, explanation: string])[];
   /** A page of the manual, relative to `docs/`, with an optional `#anchor`. */
   readonly guide: string;
-  load(): Promise<{ verb: (flags: Parsed, surface: Surface, commands: Commands) => Promise<ExitCode | Reply> }>;
+  load(): Promise<(flags: Parsed, surface: Surface, commands: Commands) => Promise<ExitCode | Reply>>;
 }
 
 export type Commands = Readonly<Record<string, Command>>;

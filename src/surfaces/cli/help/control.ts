@@ -36,7 +36,7 @@ export const CONTROL: Commands = {
       ['skein halt --list', 'See what is halted'],
     ],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/halt.ts'),
+    load: async () => (await import('../halt/commands/halt.ts')).haltCommand,
   },
   reduce: {
     usage: TARGET,
@@ -49,7 +49,7 @@ export const CONTROL: Commands = {
     flags: ORDER,
     examples: [['skein reduce run/12', 'Drain one run']],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/reduce.ts'),
+    load: async () => (await import('../halt/commands/reduce.ts')).reduceCommand,
   },
   freeze: {
     usage: TARGET,
@@ -62,7 +62,7 @@ export const CONTROL: Commands = {
     flags: ORDER,
     examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/freeze.ts'),
+    load: async () => (await import('../halt/commands/freeze.ts')).freezeCommand,
   },
   thaw: {
     usage: TARGET,
@@ -80,7 +80,7 @@ export const CONTROL: Commands = {
     },
     examples: [['skein thaw all --yes', 'End a freeze from a script']],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/thaw.ts'),
+    load: async () => (await import('../halt/commands/thaw.ts')).thawCommand,
   },
   drill: {
     usage: '',
@@ -92,7 +92,7 @@ export const CONTROL: Commands = {
     flags: HOME,
     examples: [['skein drill', 'Run a halt drill']],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/drill.ts'),
+    load: async () => (await import('../halt/commands/drill.ts')).drillCommand,
   },
   operators: {
     usage: '[list | key FILE | set ROLE=KEY ...]',
@@ -121,7 +121,7 @@ export const CONTROL: Commands = {
       ['skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2', 'Require two people to lift a halt'],
     ],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/operators.ts'),
+    load: async () => (await import('../halt/commands/operators.ts')).operatorsCommand,
   },
   lease: {
     usage: '[follow SOURCE | serve | end]',
@@ -154,7 +154,7 @@ export const CONTROL: Commands = {
     },
     examples: [["skein lease follow 'ssh main skein lease serve --home /srv/app/.skein'", 'Follow a machine over SSH']],
     guide: 'guides/halt.md',
-    load: () => import('../halt/commands/lease.ts'),
+    load: async () => (await import('../halt/commands/lease.ts')).leaseCommand,
   },
   policy: {
     usage: '[check | test | shadow | activate | rollback | explain | grant | accept] [folder | file]',
@@ -206,6 +206,6 @@ export const CONTROL: Commands = {
       ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
     ],
     guide: 'guides/policy.md#the-active-policy',
-    load: () => import('../commands/policy.ts'),
+    load: async () => (await import('../commands/policy.ts')).policyCommand,
   },
 };

@@ -145,7 +145,7 @@ export const FLEET: Commands = {
       ['skein up fleet.ts --store postgres://db/skein --nats nats://bus', 'Run one node of a cluster'],
     ],
     guide: 'guides/fleets.md',
-    load: () => import('../fleet/commands/up.ts'),
+    load: async () => (await import('../fleet/commands/up.ts')).upCommand,
   },
   send: {
     usage: '<contract> [json]',
@@ -203,7 +203,7 @@ export const FLEET: Commands = {
       [`skein send remind '{"order":17}' --id remind-17 --delay 2h`, 'Send a message for later, under an id of your choice'],
     ],
     guide: 'guides/fleets.md',
-    load: () => import('../fleet/commands/send.ts'),
+    load: async () => (await import('../fleet/commands/send.ts')).sendCommand,
   },
   signal: {
     usage: '<id> <name> [json] | <id> --status',
@@ -225,7 +225,7 @@ export const FLEET: Commands = {
       ['skein signal order-17 --status', 'See what a message waits for, by the id that its sender chose'],
     ],
     guide: 'guides/fleets.md',
-    load: () => import('../fleet/commands/signal.ts'),
+    load: async () => (await import('../fleet/commands/signal.ts')).signalCommand,
   },
   messages: {
     usage: '[text]',
@@ -247,7 +247,7 @@ export const FLEET: Commands = {
       ['skein messages --state failed --attribute plan=pro --since 2h', 'Combine filters'],
     ],
     guide: 'guides/messages.md#search-messages',
-    load: () => import('../fleet/commands/messages.ts'),
+    load: async () => (await import('../fleet/commands/messages.ts')).messagesCommand,
   },
   cancel: {
     usage: '<id> | --all',
@@ -269,7 +269,7 @@ export const FLEET: Commands = {
       ['skein cancel --all --key acme --state queued', 'Empty the queue of one key'],
     ],
     guide: 'guides/fleets.md',
-    load: () => import('../fleet/commands/cancel.ts'),
+    load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
   },
   forget: {
     usage: '--user <id>',
@@ -281,7 +281,7 @@ export const FLEET: Commands = {
     flags: userFlags('forget'),
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
-    load: () => import('../fleet/commands/forget.ts'),
+    load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,
   },
   export: {
     usage: '--user <id>',
@@ -293,7 +293,7 @@ export const FLEET: Commands = {
     flags: userFlags('export'),
     examples: [['skein export --user ann > ann.json', "Save a user's data"]],
     guide: 'guides/users.md#export-a-user',
-    load: () => import('../fleet/commands/export.ts'),
+    load: async () => (await import('../fleet/commands/export.ts')).exportCommand,
   },
   subscribe: {
     usage: '<name> [contract...]',
@@ -314,7 +314,7 @@ export const FLEET: Commands = {
     },
     examples: [['skein subscribe billing refunded', 'Follow one contract under the name billing']],
     guide: 'guides/fleets.md',
-    load: () => import('../fleet/commands/subscribe.ts'),
+    load: async () => (await import('../fleet/commands/subscribe.ts')).subscribeCommand,
   },
   flags: {
     usage: '[list | set | reset] [name] [value]',
@@ -345,7 +345,7 @@ export const FLEET: Commands = {
       [`skein flags reset new-prompt --reason 'worse answers'`, 'Go back to the default'],
     ],
     guide: 'guides/testing.md#feature-flags',
-    load: () => import('../fleet/commands/flags.ts'),
+    load: async () => (await import('../fleet/commands/flags.ts')).flagsCommand,
   },
   soak: {
     usage: '[file]',
@@ -393,7 +393,7 @@ export const FLEET: Commands = {
       ['skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20', 'Run your own inputs for a day, with crashes'],
     ],
     guide: 'guides/testing.md#soak-testing',
-    load: () => import('../fleet/commands/soak.ts'),
+    load: async () => (await import('../fleet/commands/soak.ts')).soakCommand,
   },
   shards: {
     usage: '[status | init | spawn | retire] [file] [shard...]',
@@ -427,7 +427,7 @@ export const FLEET: Commands = {
       ['skein shards retire preventive', 'Retire one'],
     ],
     guide: 'guides/shards.md',
-    load: () => import('../shards/command.ts'),
+    load: async () => (await import('../shards/command.ts')).shardsCommand,
   },
   cluster: {
     usage: '[members | token | revoke NODE | unlock | rotate-key]',
@@ -463,6 +463,6 @@ export const FLEET: Commands = {
       ['skein cluster rotate-key --to vault:transit/skein', 'Move the master key to Vault'],
     ],
     guide: 'guides/operations.md#secure-the-cluster',
-    load: () => import('../cluster/security-command.ts'),
+    load: async () => (await import('../cluster/security-command.ts')).clusterCommand,
   },
 };

@@ -65,7 +65,7 @@ export const MESH: Commands = {
       ['skein mesh "freeze everything except sector 1"', 'Show a plan; `skein mesh "do it"` runs it'],
     ],
     guide: 'guides/numbered-mesh.md#operate-it',
-    load: () => import('../mesh/commands/mesh.ts'),
+    load: async () => (await import('../mesh/commands/mesh.ts')).meshCommand,
   },
   broadcast: {
     usage: '<text>',
@@ -87,7 +87,7 @@ export const MESH: Commands = {
     },
     examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
     guide: 'guides/numbered-mesh.md',
-    load: () => import('../mesh/commands/broadcast.ts'),
+    load: async () => (await import('../mesh/commands/broadcast.ts')).broadcastCommand,
   },
   ask: {
     usage: '<question>',
@@ -129,7 +129,7 @@ export const MESH: Commands = {
       ["skein ask 'Approve the release?' --quorum 95% --minutes 5", 'Stop when 95 % have answered'],
     ],
     guide: 'guides/numbered-mesh.md',
-    load: () => import('../mesh/commands/ask.ts'),
+    load: async () => (await import('../mesh/commands/ask.ts')).askCommand,
   },
   delegate: {
     usage: '<task>',
@@ -167,7 +167,7 @@ export const MESH: Commands = {
       ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Chain two agents'],
     ],
     guide: 'guides/numbered-mesh.md',
-    load: () => import('../mesh/commands/delegate.ts'),
+    load: async () => (await import('../mesh/commands/delegate.ts')).delegateCommand,
   },
   heal: {
     usage: '[sector/N | cluster/N | agent/N | mesh | member]',
@@ -183,7 +183,7 @@ export const MESH: Commands = {
       ['skein heal gateway@node1', 'Invite a quarantined member again'],
     ],
     guide: 'guides/numbered-mesh.md#operate-it',
-    load: () => import('../mesh/commands/heal.ts'),
+    load: async () => (await import('../mesh/commands/heal.ts')).healCommand,
   },
   top: {
     usage: '',
@@ -193,6 +193,6 @@ export const MESH: Commands = {
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' } },
     examples: [['skein top', 'Watch until Ctrl-C']],
     guide: 'guides/numbered-mesh.md#operate-it',
-    load: () => import('../mesh/commands/top.ts'),
+    load: async () => (await import('../mesh/commands/top.ts')).topCommand,
   },
 };

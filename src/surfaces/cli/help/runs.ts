@@ -32,7 +32,7 @@ export const RUNNING: Commands = {
       ['skein run', 'Run the checks and look for work'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/run.ts'),
+    load: async () => (await import('../run/commands/run.ts')).runCommand,
   },
   watch: {
     usage: '[repository...]',
@@ -54,7 +54,7 @@ export const RUNNING: Commands = {
       ['skein watch ~/shop ~/blog --agent claude --max-cost-day 50', 'Watch two repositories, with 25 USD a day each'],
     ],
     guide: 'guides/watch.md',
-    load: () => import('../fleet/commands/watch.ts'),
+    load: async () => (await import('../fleet/commands/watch.ts')).watchCommand,
   },
   plan: {
     usage: '[tasks-file | -]',
@@ -80,7 +80,7 @@ export const RUNNING: Commands = {
       ['skein plan --from SPEC.md --agent claude', 'Draft tasks.md from a specification'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/plan.ts'),
+    load: async () => (await import('../run/commands/plan.ts')).planCommand,
   },
   status: {
     usage: '[run | fleet | host/REALM/NAME | mesh | sector/N | cluster/N | agent/N]',
@@ -98,7 +98,7 @@ export const RUNNING: Commands = {
       ['skein status sector/7', 'Show one sector of the mesh'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/status.ts'),
+    load: async () => (await import('../run/commands/status.ts')).statusCommand,
   },
   logs: {
     usage: '[run] [task] | [fleet] [agent | message]',
@@ -132,7 +132,7 @@ export const RUNNING: Commands = {
       ['skein logs 12 parser --full', 'Show everything about one task of run 12'],
     ],
     guide: 'guides/run.md#see-what-an-agent-did',
-    load: () => import('../run/commands/logs.ts'),
+    load: async () => (await import('../run/commands/logs.ts')).logsCommand,
   },
   context: {
     usage: '[run] [task]',
@@ -150,7 +150,7 @@ export const RUNNING: Commands = {
       ['skein context --prefix', 'Show the repository map of the newest run'],
     ],
     guide: 'guides/agents.md#context-and-prompt-caching',
-    load: () => import('../run/commands/context.ts'),
+    load: async () => (await import('../run/commands/context.ts')).contextCommand,
   },
   task: {
     usage: '<add | cancel> [title | task]',
@@ -186,7 +186,7 @@ export const RUNNING: Commands = {
       ['skein task cancel parser --run 12', 'Cancel one task of run 12'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/task.ts'),
+    load: async () => (await import('../run/commands/task.ts')).taskCommand,
   },
   resume: {
     usage: '[run | halt/N]',
@@ -213,7 +213,7 @@ export const RUNNING: Commands = {
       ["skein resume halt/3 --reason 'key rotated'", 'Lift a halt'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/resume.ts'),
+    load: async () => (await import('../run/commands/resume.ts')).resumeCommand,
   },
 };
 
@@ -242,7 +242,7 @@ export const REVIEW: Commands = {
       ['skein review 12 parser', 'Show the diff of one task'],
     ],
     guide: 'guides/review.md',
-    load: () => import('../run/commands/review.ts'),
+    load: async () => (await import('../run/commands/review.ts')).reviewCommand,
   },
   approve: {
     usage: '[run] [task...] | approval/ID...',
@@ -257,7 +257,7 @@ export const REVIEW: Commands = {
       ["skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'", 'Release a message that a policy holds'],
     ],
     guide: 'guides/review.md',
-    load: () => import('../run/commands/approve.ts'),
+    load: async () => (await import('../run/commands/approve.ts')).approveCommand,
   },
   reject: {
     usage: '[run] [task...] | approval/ID...',
@@ -270,7 +270,7 @@ export const REVIEW: Commands = {
     },
     examples: [["skein reject 12 parser -m 'Fix the code, not the test'", 'Send a change back']],
     guide: 'guides/review.md',
-    load: () => import('../run/commands/reject.ts'),
+    load: async () => (await import('../run/commands/reject.ts')).rejectCommand,
   },
   reply: {
     usage: '[run] task',
@@ -290,7 +290,7 @@ export const REVIEW: Commands = {
       ['skein reply 12 parser', 'Hand in your edits'],
     ],
     guide: 'guides/conversations.md',
-    load: () => import('../run/commands/reply.ts'),
+    load: async () => (await import('../run/commands/reply.ts')).replyCommand,
   },
   open: {
     usage: '[run] task',
@@ -302,7 +302,7 @@ export const REVIEW: Commands = {
     flags: {},
     examples: [['skein open 12 parser', 'Look at the work of one task']],
     guide: 'guides/conversations.md#edit-the-work-yourself',
-    load: () => import('../run/commands/open.ts'),
+    load: async () => (await import('../run/commands/open.ts')).openCommand,
   },
   land: {
     usage: '[run] [task...]',
@@ -322,7 +322,7 @@ export const REVIEW: Commands = {
       ['skein land 12 parser docs', 'Land two tasks of run 12'],
     ],
     guide: 'guides/git.md',
-    load: () => import('../run/commands/land.ts'),
+    load: async () => (await import('../run/commands/land.ts')).landCommand,
   },
   pr: {
     usage: '[run] [task...]',
@@ -344,7 +344,7 @@ export const REVIEW: Commands = {
       ['skein pr 12 --print', 'Preview its text'],
     ],
     guide: 'guides/git.md',
-    load: () => import('../run/commands/pr.ts'),
+    load: async () => (await import('../run/commands/pr.ts')).prCommand,
   },
 };
 
@@ -368,7 +368,7 @@ export const SETUP: Commands = {
       ['skein doctor --store postgres://db/skein', 'Check a cluster'],
     ],
     guide: 'troubleshooting.md',
-    load: () => import('../commands/doctor.ts'),
+    load: async () => (await import('../commands/doctor.ts')).doctorCommand,
   },
   init: {
     usage: '',
@@ -393,7 +393,7 @@ export const SETUP: Commands = {
       ['skein init --chat', 'Write a durable chat that needs no API key'],
     ],
     guide: 'reference/skein-yaml.md',
-    load: () => import('../run/commands/init.ts'),
+    load: async () => (await import('../run/commands/init.ts')).initCommand,
   },
   completion: {
     usage: '<bash | zsh | fish>',
@@ -410,7 +410,7 @@ export const SETUP: Commands = {
     flags: {},
     examples: [['skein completion fish > ~/.config/fish/completions/skein.fish', 'Install completion for fish']],
     guide: 'reference/cli.md',
-    load: () => import('../commands/completion.ts'),
+    load: async () => (await import('../commands/completion.ts')).completionCommand,
   },
 };
 
@@ -438,7 +438,7 @@ export const INSPECT: Commands = {
       ['skein runs prune --keep 5 --dry-run', 'Preview a cleanup'],
     ],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/runs.ts'),
+    load: async () => (await import('../run/commands/runs.ts')).runsCommand,
   },
   agents: {
     usage: '[list | show | reset] [agent]',
@@ -458,7 +458,7 @@ export const INSPECT: Commands = {
       ['skein agents show claude', 'See where a score comes from'],
     ],
     guide: 'guides/routing.md#compare-agents-by-reputation',
-    load: () => import('../run/commands/agents.ts'),
+    load: async () => (await import('../run/commands/agents.ts')).agentsCommand,
   },
   skills: {
     usage: '[list | show | accept | reject] [skill]',
@@ -486,7 +486,7 @@ export const INSPECT: Commands = {
       ['skein skills accept avoid-missing --dir .claude/skills', 'Accept one for Claude Code'],
     ],
     guide: 'guides/routing.md#turn-recurring-failures-into-skills',
-    load: () => import('../run/commands/skills.ts'),
+    load: async () => (await import('../run/commands/skills.ts')).skillsCommand,
   },
   explain: {
     usage: '<task | message | halt/N>',
@@ -503,7 +503,7 @@ export const INSPECT: Commands = {
       ['skein explain halt/3', 'See what a halt stopped'],
     ],
     guide: 'guides/audit.md',
-    load: () => import('../commands/explain.ts'),
+    load: async () => (await import('../commands/explain.ts')).explainCommand,
   },
   compare: {
     usage: '[run] [run]',
@@ -515,7 +515,7 @@ export const INSPECT: Commands = {
     flags: {},
     examples: [['skein compare 11 12', 'Compare two runs of the same tasks']],
     guide: 'guides/run.md',
-    load: () => import('../run/commands/compare.ts'),
+    load: async () => (await import('../run/commands/compare.ts')).compareCommand,
   },
   metrics: {
     usage: '[run | fleet | host/REALM/NAME]',
@@ -530,7 +530,7 @@ export const INSPECT: Commands = {
       ['skein metrics --rules > skein-rules.yaml', 'Save the alert rules'],
     ],
     guide: 'guides/monitoring.md',
-    load: () => import('../run/commands/metrics.ts'),
+    load: async () => (await import('../run/commands/metrics.ts')).metricsCommand,
   },
   console: {
     usage: '',
@@ -554,6 +554,6 @@ export const INSPECT: Commands = {
     },
     examples: [['skein console --listen 4100', 'Serve the console on port 4100']],
     guide: 'guides/console.md',
-    load: () => import('../commands/console.ts'),
+    load: async () => (await import('../commands/console.ts')).consoleCommand,
   },
 };

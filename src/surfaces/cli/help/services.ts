@@ -211,7 +211,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ["skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'", 'Synchronize over SSH'],
     ],
     guide: 'guides/memory.md',
-    load: () => import('../memory/command.ts'),
+    load: async () => (await import('../memory/command.ts')).memoryCommand,
   },
   flow: {
     usage: '[list | show | replay | promote | rollback] [flow] [agent | module], or fuzz [module]',
@@ -260,7 +260,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein flow replay orders ./agents.ts', 'Test changed agents against recorded messages'],
     ],
     guide: 'guides/fleets.md#pipelines-and-state',
-    load: () => import('../commands/flow.ts'),
+    load: async () => (await import('../commands/flow.ts')).flowCommand,
   },
   contracts: {
     usage: '[list | show | check | asyncapi] [name | file] [name | file]',
@@ -276,7 +276,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     flags: {},
     examples: [['skein contracts check old.json new.json', 'Check whether a schema change is compatible']],
     guide: 'reference/contracts.md',
-    load: () => import('../commands/contracts.ts'),
+    load: async () => (await import('../commands/contracts.ts')).contractsCommand,
   },
   simulate: {
     usage: '[fleet file | mesh]',
@@ -387,7 +387,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein simulate mesh --agents 1000000', 'Simulate a million agents'],
     ],
     guide: 'guides/testing.md',
-    load: () => import('../commands/simulate.ts'),
+    load: async () => (await import('../commands/simulate.ts')).simulateCommand,
   },
 };
 
@@ -410,7 +410,7 @@ export const INTEGRATIONS: Commands = {
       ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
     guide: 'guides/http-api.md#mcp',
-    load: () => import('../commands/mcp.ts'),
+    load: async () => (await import('../commands/mcp.ts')).mcpCommand,
   },
   a2a: {
     usage: '',
@@ -442,7 +442,7 @@ export const INTEGRATIONS: Commands = {
       ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],
     ],
     guide: 'guides/http-api.md#a2a',
-    load: () => import('../commands/a2a.ts'),
+    load: async () => (await import('../commands/a2a.ts')).a2aCommand,
   },
   models: {
     usage: 'serve <address...>',
@@ -488,7 +488,7 @@ export const INTEGRATIONS: Commands = {
       ['skein models serve http://gpu1:8000 --kv-budget auto', 'Queue requests that do not fit into the KV cache'],
     ],
     guide: 'guides/model-servers.md',
-    load: () => import('../commands/models.ts'),
+    load: async () => (await import('../commands/models.ts')).modelsCommand,
   },
   worker: {
     usage: '',
@@ -507,6 +507,6 @@ export const INTEGRATIONS: Commands = {
     },
     examples: [['skein run tasks.md --agent claude --on build1:app', 'Start a worker in the directory app on the host build1']],
     guide: 'guides/git.md#remote-workers',
-    load: () => import('../run/commands/worker.ts'),
+    load: async () => (await import('../run/commands/worker.ts')).workerCommand,
   },
 };

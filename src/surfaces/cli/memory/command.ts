@@ -73,7 +73,7 @@ const OTHERS = [
 /** These subcommands create a memory if there is none. */
 const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function memoryCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'stats', ...words] = flags.words;
   const known = [...Object.keys(ACTIONS), ...OTHERS];

@@ -24,7 +24,7 @@ const ACTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 const REASON_CHARS_MAX = 200;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function shardsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const wrong = (what: string): Error => failure('usage', what, 'skein help shards');

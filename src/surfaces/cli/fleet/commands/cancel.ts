@@ -6,7 +6,7 @@ import { clean } from '../../../shared/terminal.ts';
 import { filterFrom } from '../filter-flags.ts';
 import { messageId, notOpen, withFleet } from '../running-fleet.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function cancelCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const filter = filterFrom(flags);
   if (flags.on('all') ? flags.words.length > 0 : Object.keys(filter).length > 0 || flags.on('dry-run'))
     throw failure('usage', 'pass either a message id, or --all with any filters and --dry-run', 'skein help cancel');

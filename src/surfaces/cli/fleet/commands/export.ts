@@ -3,7 +3,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { inEachFleet } from '../user-command.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function exportCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const found = await inEachFleet('export', flags, surface, (users, user) => users.exportUser(user));
   surface.stdout.write(`${JSON.stringify({ schema: 'skein.user-export.v1', ...found }, null, 2)}\n`);
   return found.unreached.length === 0 ? 0 : 1;

@@ -15,7 +15,7 @@ const FORMS = new Map([
   ['reset', { words: ['NAME'], options: ['reason'] }],
 ]);
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function flagsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action = 'list', name = '', word = ''] = flags.words;
   const [percent, reason] = [flags.number('percent') ?? 100, flags.text('reason') ?? ''];
   const mistake = findMistake(action, flags);

@@ -4,7 +4,7 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 import { inEachFleet } from '../user-command.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const by = { person: 'skein forget' };
   const { fleets, unreached } = await inEachFleet('forget', flags, surface, (users, user) => users.forgetUser(user, by));
   return {

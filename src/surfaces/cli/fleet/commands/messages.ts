@@ -12,7 +12,7 @@ import { clean, type Style } from '../../../shared/terminal.ts';
 import { clusterSettings } from '../../deployment.ts';
 import { filterFrom } from '../filter-flags.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function messagesCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [[q], filter, limit] = [flags.words, filterFrom(flags), flags.number('limit') ?? 50];
   if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
   const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);

@@ -10,7 +10,7 @@ import { printStream } from '../message-output.ts';
 import { jsonArgument, typeNamed, withFleet } from '../running-fleet.ts';
 import { sendOptions } from '../send-flags.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function sendCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [word, text = '{}'] = flags.words;
   const options = sendOptions(flags);
   const [waits, streams] = [flags.on('wait'), flags.on('stream')];

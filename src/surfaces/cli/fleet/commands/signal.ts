@@ -9,7 +9,7 @@ import { clean } from '../../../shared/terminal.ts';
 import { printMessage } from '../message-output.ts';
 import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-fleet.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function signalCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   // The default data is `{}`, because a handler would take null for a missed deadline.
   const [word, name, text = '{}'] = flags.words;

@@ -17,7 +17,7 @@ import { amountOf, type Verdict, verdictOf } from '../soak/verdict.ts';
 const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
 const PROGRESS_SECONDS = 10;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function soakCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
   const { cwd } = surface;
   // Environment files are read here and not in the child process, so that the address of the user's cluster can be removed from

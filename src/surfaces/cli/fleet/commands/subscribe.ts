@@ -8,7 +8,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function subscribeCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [name, ...words] = flags.words;
   const from = flags.value<'earliest' | 'latest'>('from');
   if (name === undefined)

@@ -8,7 +8,7 @@ import { eventLog } from '../event-log.ts';
 import { defaultFleetFile, loadFleet } from '../load.ts';
 import { runFleets, serviceSettings } from '../service.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function upCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const refused = (problem: Problem): ExitCode => fail(surface, json, problem);
   const envFiles = flags.all('env-file');

@@ -12,7 +12,7 @@ import { runFleets, type ServedFleet, serviceSettings } from '../service.ts';
 /** Events that are not logged, because the ticket status lines are more informative. */
 const ROUTINE = new Set(['completed', 'waiting', 'cancelled', 'output']);
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function watchCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const settings = unwrap(serviceSettings(flags, surface));
   const directories = flags.words.length === 0 ? ['.'] : flags.words;
   if (settings.address !== null && directories.length > 1)

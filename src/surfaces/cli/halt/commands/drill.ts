@@ -8,7 +8,7 @@ import { openState } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { type Cell, table } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function drillCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await openState(flags, surface));
   const drilled = unwrap(await here.drill());
   const { sound, steps, evidence } = drilled;

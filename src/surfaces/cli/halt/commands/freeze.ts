@@ -4,6 +4,6 @@ import { order } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function freezeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return (await freezeMesh('freeze', flags, surface)) ?? order('FROZEN', flags, surface);
 }

@@ -3,6 +3,6 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { list, order } from '../halting.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function haltCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   return flags.on('list') ? list(flags, surface) : order(flags.on('kill') ? 'KILLED' : 'HALTED', flags, surface);
 }

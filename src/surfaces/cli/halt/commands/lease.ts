@@ -16,7 +16,7 @@ import { clean } from '../../../shared/terminal.ts';
 
 const FOLLOW = "skein lease follow 'ssh HOST skein lease serve --home /path/of/repository/.skein'";
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function leaseCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [what = 'nothing', where] = flags.words;
   // The stdout of `serve` carries the protocol to the follower.
   const json = what !== 'serve' && wantsJson(surface, flags.on('json'));

@@ -13,7 +13,7 @@ import type { Style } from '../../../shared/terminal.ts';
 
 const SET = 'skein operators set risk=<key> compliance=<key> --needs 2';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function operatorsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [what = 'list', ...words] = flags.words;
   if (what !== 'list' && what !== 'key' && what !== 'set')
     throw failure('usage', `unknown operators command "${what}": use list, key or set`, 'skein operators');

@@ -6,6 +6,6 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { order } from '../halting.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function reduceCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   return order('REDUCING', flags, surface);
 }

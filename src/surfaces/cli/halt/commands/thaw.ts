@@ -8,7 +8,7 @@ import { freezeMesh } from '../../mesh/client.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 import { confirmation, liftedText } from '../lifting.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function thawCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const ofMesh = await freezeMesh('thaw', flags, surface);
   if (ofMesh !== null) return ofMesh;
   const request = { scope: haltScope(flags.words[0]), reason: flags.text('reason') ?? undefined, key: keyOf(flags, surface) };

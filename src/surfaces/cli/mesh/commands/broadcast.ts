@@ -5,6 +5,6 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { askAgents } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function broadcastCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return askAgents({ verb: 'broadcast' }, flags, surface);
 }

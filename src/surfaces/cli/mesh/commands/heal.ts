@@ -4,7 +4,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, membersInstead } from '../client.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function healCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const target = targetWord(flags.words[0]) ?? 'mesh';
   const isNumbered = /^(?:mesh$|(?:sector|cluster|agent|class|host)\/)/.test(target);
   const members = await membersInstead(flags, surface, !isNumbered);

@@ -57,7 +57,7 @@ const ACTIONS = [
 const GONE_LOOK_MS = 100;
 const GONE_LOOKS_MAX = 600; // generous, because a mesh that is still starting finishes that first
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function meshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;

@@ -3,7 +3,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { askMesh, watchMesh } from '../client.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (json || flags.on('once')) return askMesh({ verb: 'top' }, flags, surface);
   let leave = (): void => {};

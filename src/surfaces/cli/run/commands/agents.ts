@@ -11,7 +11,7 @@ import { definedAgents } from '../../config/config.ts';
 
 const ACTIONS = ['list', 'show', 'reset'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const wrong = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name] = flags.words;
   if (!ACTIONS.includes(action))

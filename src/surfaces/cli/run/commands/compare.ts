@@ -6,7 +6,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { readRun } from '../../../shared/reading.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function compareCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await surface.openFleet(surface.cwd));
   const summaries = [];
   for (const word of flags.words.length === 0 ? [undefined] : flags.words) {

@@ -10,7 +10,7 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { select } from './logs.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function contextCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const here = unwrap(await openState(flags, surface));
   const { reading, task } = unwrap(await select(here, flags.words));
   const { view } = reading;

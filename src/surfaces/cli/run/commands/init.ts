@@ -11,7 +11,7 @@ import { emit, type ExitCode, fail, type Reply, type Surface, wantsJson } from '
 
 const LINES_MAX = 40; // of differences to show; `--print` shows the whole file
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function initCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
   if (flags.on('chat')) return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
   if (flags.on('fleet')) return writeStarter();

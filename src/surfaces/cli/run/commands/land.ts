@@ -12,7 +12,7 @@ import { verdictOf } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const fleet = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(fleet, flags.words[0]));
   const [dryRun, shown, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];

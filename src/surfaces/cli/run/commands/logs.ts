@@ -41,7 +41,7 @@ interface Printer {
   end(): void;
 }
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function logsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [word = null, only] = flags.words;
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;

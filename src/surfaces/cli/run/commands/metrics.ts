@@ -8,7 +8,7 @@ import { conclude, type ExitCode, type Surface } from '../../../shared/surface.t
 import { clean } from '../../../shared/terminal.ts';
 import { operate } from '../../deployment.ts';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function metricsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   // JSON only with `--json`, because a pipe here expects Prometheus text.
   return conclude(surface, flags.on('json'), print(flags, surface));
 }

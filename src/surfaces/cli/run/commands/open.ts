@@ -6,7 +6,7 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { chosenTask } from '../chosen-task.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function openCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const { runs, run, task } = await chosenTask('open', flags, surface);
   const { path, hasEdits } = unwrap(await runs.open(run, task));
   const next = `skein reply ${run} ${shellWord(task)}`;

@@ -10,7 +10,7 @@ import { prepareFrom } from '../request.ts';
 import { planDocument } from '../../../shared/summary.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function planCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
   if (flags.text('out') !== null || flags.on('force'))

@@ -11,7 +11,7 @@ import { resolveOptions } from '../resolve-options.ts';
 
 const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(runs, flags.words[0]));
   const { view } = unwrap(await runs.read(run));

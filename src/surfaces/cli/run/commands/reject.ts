@@ -3,6 +3,6 @@ import { decide } from '../decide.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export function rejectCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return decide('reject', flags, surface);
 }

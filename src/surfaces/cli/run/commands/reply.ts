@@ -9,7 +9,7 @@ import { settingsOf } from '../../config/config.ts';
 import { chosenTask } from '../chosen-task.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const { runs, run, task: id } = await chosenTask('reply', flags, surface);
   const day = unwrap(await skeinFile(runs.repository)).limits?.['cost-day'];
   const { costDayMax, failOnOpen } = unwrap(

@@ -15,7 +15,7 @@ import { superviseRun, watchOn } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
 import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function resumeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   if (flags.words[0]?.startsWith('halt/') === true) return resumeHalt(flags.words[0], flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const fleet = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));

@@ -12,7 +12,7 @@ import { heldLines, verdictRow } from '../report.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 import { plural, type Style, table } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const review = await operate(flags, surface, reviewTarget(flags), (deployment) =>
     readReview(deployment, flags.words, homeWords(flags)),
   );

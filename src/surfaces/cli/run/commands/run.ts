@@ -9,7 +9,7 @@ import { superviseRun, watchOn } from '../supervise.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { plural } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const ready = await prepareFrom(flags, surface);
   if (!ready.ok) return failAlone(flags, ready.problem, surface, json);

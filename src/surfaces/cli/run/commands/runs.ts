@@ -17,7 +17,7 @@ const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
 const KEEP_RUNS = 20;
 const KEEP_DAYS = 7;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function runsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {

@@ -18,7 +18,7 @@ import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const wrong = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name = ''] = flags.words;
   const directory = flags.text('dir');

@@ -51,7 +51,7 @@ const MARKS = {
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // the JSON document lists all
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+export async function statusCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
   if (namesMesh(word)) {
     const { askMesh } = await import('../../mesh/client.ts');

@@ -9,7 +9,7 @@ import { taskOf } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = misuseOf(flags);
   if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
   const here = unwrap(await surface.openFleet(surface.cwd));

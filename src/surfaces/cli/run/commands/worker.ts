@@ -5,7 +5,7 @@
 import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function workerCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const here = await surface.openFleet(surface.cwd);
   if (!here.ok) return fail(surface, false, here.problem);
   const { workFor } = await import('../../../../features/run/index.ts');
