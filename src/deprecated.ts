@@ -275,3 +275,13 @@ export {
   /** @deprecated Internal to the CLI. */
   rememberRuns,
 } from './deprecated-lazy.ts';
+export type {
+  /** @deprecated Use `Actor`. */
+  Room,
+  /** @deprecated Use `ActorInput`. */
+  RoomInput,
+  /** @deprecated Use `ColdActor`. */
+  ColdRoom,
+  /** @deprecated Use `ColdActorInput`. */
+  ColdRoomInput,
+} from './core/ports/index.ts';
