@@ -1,4 +1,4 @@
-/** Stops waiting for work that itself goes on. */
+/** Lets a caller stop waiting for a promise when an `AbortSignal` fires. The work behind the promise is not cancelled. */
 
 /** Settles like `work`, or rejects with the reason of `signal` once that is aborted. */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
@@ -11,5 +11,5 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
   });
 }
 
-/** The reason for aborting what a finished request leaves behind. The default reason would capture a stack trace each time. */
+/** A shared abort reason for cleaning up after a finished request. The default reason would capture a stack trace each time. */
 export const REQUEST_ENDED: Error = new DOMException('the request has ended', 'AbortError');

@@ -1,4 +1,7 @@
-/** What differs between a fleet in one process and a node of a cluster. `open.ts` builds the `RunningFleet` on either. */
+/**
+ * The interface between a fleet and the place where it runs: either embedded in one process, or as a node of a cluster. `open.ts`
+ * builds the `RunningFleet` on top of either backend.
+ */
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import type { Drained, Flow } from '../flow/index.ts';
 import type { FlagStore } from './flags/store.ts';
@@ -7,6 +10,7 @@ import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 import type { UserMethods } from './users/types.ts';
 
+/** What `open.ts` passes to a backend. `how` holds the caller's options, and `how.home` is the state directory. */
 export interface BackendContext {
   readonly definition: FleetDefinition;
   readonly how: OpenFleetOptions & { readonly home: string };
@@ -21,7 +25,7 @@ export interface BackendContext {
 export interface FleetBackend {
   readonly mesh: Pick<MeshServiceOptions, 'calls' | 'link' | 'cluster' | 'clock'>;
   start(mesh: MeshService): Promise<StartedFleet>;
-  /** Also after `start` has failed. The mesh is closed by then. */
+  /** Releases the backend's resources. Also called after `start` has failed. The mesh is already closed by then. */
   close(): Promise<void>;
 }
 
@@ -32,6 +36,6 @@ export interface StartedFleet {
   readonly flags: FlagStore;
   /** In a cluster: whether this node holds the first partition. */
   readonly isLeader?: () => boolean;
-  /** Aborts `stopping`. */
+  /** Waits up to `timeoutMs` for running handlers to finish, and aborts the context's `stopping` controller. */
   drain(timeoutMs: number): Promise<Drained>;
 }

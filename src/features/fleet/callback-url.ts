@@ -1,4 +1,4 @@
-/** Gives the callbacks of a fleet's handlers their URL in the HTTP API. */
+/** Wraps `ctx.callback` of a fleet's handlers, so that each callback also has the URL at which the HTTP API completes it. */
 import { SkeinError } from '../../core/kernel/index.ts';
 import { asFinal } from '../flow/failures.ts';
 import type { AgentContext } from '../flow/index.ts';
@@ -6,7 +6,7 @@ import type { AgentContext } from '../flow/index.ts';
 export function callbackMethod(fleet: string, { callback }: AgentContext): AgentContext['callback'] {
   return async (options) => {
     const made = await callback(options);
-    // A getter, so that an application with a route of its own needs no address.
+    // `url` is a getter, so an application that serves the token on its own route does not need `SKEIN_PUBLIC_URL`.
     return Object.defineProperty(made, 'url', { get: () => `${publicUrl()}/api/v1/fleets/${fleet}/callbacks/${made.token}` });
   };
 }

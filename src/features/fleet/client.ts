@@ -33,7 +33,7 @@ import type { FleetSummary, SendRequest } from './wire.ts';
 
 const RECONNECT_MS = 30_000;
 
-/** The options of `connectFleet`. `store` and `nats` reach a cluster from a machine that is no node. */
+/** The options of `connectFleet`. Use `store` and `nats` to reach a cluster from a machine that runs none of its nodes. */
 export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
   /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
@@ -57,7 +57,10 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
     data: NoInfer<T | I>,
     key?: string | SendOptions,
   ): Promise<Receipt<R> & { readonly queued?: true }>;
-  /** Sends a request to the agent that offers the contract, and resolves with its result. It never queues, but waits for the fleet. */
+  /**
+   * Sends a request to the agent that offers the contract, and resolves with its result. While the fleet is down it waits, even
+   * with `queueWhenDown`.
+   */
   call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
@@ -68,7 +71,7 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
     data: NoInfer<T | I>,
     key?: string,
   ): Promise<boolean>;
-  /** The same for a signal that has only a name. */
+  /** Delivers a signal that has a name but no contract. */
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
@@ -119,7 +122,7 @@ export function meshOf(connection: FleetConnection): MeshClient {
   return meshOver((request, signal) => connection.request(request, signal), gatherThrough(connection));
 }
 
-/** The key of the state directory `home` signs approvals. */
+/** Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. */
 export function clientOf(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
   const access = remoteAccess((request) => connection.request(request));
   const send = async (
@@ -184,7 +187,10 @@ export function clientOf(connection: FleetConnection, home: string | null = null
   return client;
 }
 
-/** It also validates the data, because the fleet may not be there to refuse it. */
+/**
+ * Returns the value of the contract's idempotency field, if it has one. Also validates the data, because the fleet may be down
+ * and unable to reject it.
+ */
 function idempotencyField(contract: Contract, data: unknown): unknown {
   const value = contract.parse(data) as Readonly<Record<string, unknown>>;
   return contract.idempotency === 'id' ? undefined : value[contract.idempotency];

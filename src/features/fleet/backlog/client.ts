@@ -1,4 +1,7 @@
-/** The client's side: sends to the fleet if it answers, and otherwise adds the message to its backlog. */
+/**
+ * The client's side of the backlog, the durable queue for messages that are sent while a fleet is down. A send goes to the fleet
+ * if it answers, and is otherwise added to the backlog.
+ */
 import { randomUUID } from 'node:crypto';
 import { ClosedError, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/flow.ts';
@@ -12,14 +15,16 @@ import type { QueuedMessage } from './table.ts';
 
 /** What `send` of a client resolves with. */
 export interface ClientReceipt<R = unknown> extends Receipt<R> {
-  /** Present if the fleet was down, and takes the message when it starts. `id` is then the message's chosen id. */
+  /** Present if the fleet was down and will receive the message when it starts. `id` is then the id that the client chose. */
   readonly queued?: true;
 }
 
 export interface QueueingConnection {
-  /** Its `fleet` has only the name. */
+  /** A connection that waits for the fleet. Only the name in its `fleet` summary is filled in, as the fleet may be down. */
   readonly connection: FleetConnection;
-  /** `field`: the value of the contract's idempotency field, if it has one. */
+  /**
+   * `field` is the value of the contract's idempotency field, if it has one. Without `mayQueue`, the send waits for the fleet.
+   */
   send(request: SendRequest, how: { readonly field?: unknown; readonly mayQueue: boolean }): Promise<ClientReceipt>;
   close(): Promise<void>;
 }
@@ -30,7 +35,7 @@ type Place = Omit<ConnectClusterOptions, 'store'> & {
   readonly home: string;
 };
 
-/** Does no I/O before the first request. */
+/** Creates a connection whose sends fall back to the backlog. It does no I/O before the first request. */
 export async function connectQueueing(place: Place, reconnectMs: number): Promise<QueueingConnection> {
   const { store, fleet, home } = place;
   const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...place, store });
@@ -74,7 +79,10 @@ export async function connectQueueing(place: Place, reconnectMs: number): Promis
   };
 }
 
-/** The id is the same whenever the send is repeated, so the fleet recognises a message whose acknowledgement was lost. */
+/**
+ * Gives the request a client-chosen id, derived from its idempotency key if it has one. The id stays the same when the send is
+ * repeated, so the fleet recognises a message whose acknowledgement was lost.
+ */
 function withChosenId(request: SendRequest, field: unknown): SendRequest & { readonly id: string } {
   const { type, id, key = field === undefined ? undefined : `${type}/${JSON.stringify(field)}` } = request;
   const derived = key === undefined ? `q-${randomUUID()}` : `q-${sha256Hex(JSON.stringify([type, key])).slice(0, 32)}`;

@@ -1,4 +1,4 @@
-/** The backlog of an embedded fleet: a file beside its store. */
+/** Stores the backlog (messages sent while the fleet is down) of an embedded fleet, in a SQLite file beside the fleet's store. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { dataKeyOf } from '../../../runtime/embedded/store/encryption.ts';
@@ -7,7 +7,8 @@ import { partitionDirectory } from '../names.ts';
 import { Backlog } from './table.ts';
 
 export function fileBacklog(home: string, fleet: string): Backlog {
-  // A backup copies in the order of names. This one comes before the store, so a message that moves meanwhile is in one of them.
+  // A backup copies files in name order. This name sorts before the store's, so a message that moves from the backlog to the
+  // store during a backup is in at least one of the copies.
   const path = join(partitionDirectory(home, fleet, 0), 'backlog.db');
   const seal = async (json: string): Promise<string> => dataKeyOf(dirname(path))?.sealText(json) ?? json;
   const open = async (stored: string): Promise<string> => dataKeyOf(dirname(path))?.openText(stored) ?? stored;

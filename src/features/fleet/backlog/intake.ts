@@ -1,4 +1,7 @@
-/** Moves the messages of a backlog into the running fleet, in order. Each has a chosen id, so taking one twice is harmless. */
+/**
+ * Moves the backlog (messages sent while the fleet was down) into the running fleet, in order. Each message has a client-chosen
+ * id, so submitting one twice is harmless. A message that the fleet rejects is "set aside": its row stays, with the error.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageFailedError, messageOf } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/index.ts';
@@ -8,14 +11,14 @@ import { encodeError } from '../wire.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
 const POLL_MS = 2_000;
-const START_MS = 2_000; // full queues must not keep the fleet from opening
+const START_MS = 2_000; // the longest that startup waits for the backlog, so that full queues cannot block it
 
 export interface IntakeOptions {
   readonly backlog: Backlog;
   readonly send: (message: QueuedMessage) => Promise<Receipt>;
   readonly warn: (detail: string) => void;
   readonly stopping: AbortSignal;
-  /** Whether this process looks for new messages by itself. Any process may take them when it is asked for one. */
+  /** Whether this process polls the backlog. Any process may still submit the backlog when a caller asks for a queued message. */
   readonly isResponsible: () => boolean;
 }
 
@@ -26,7 +29,7 @@ export class Intake {
   #nextPass: Promise<void> | null = null;
   #progress = Promise.withResolvers<void>();
   #reported: string | null = null;
-  /** Positions in the current batch that the fleet has taken. Their rows stay until the rest finds room. */
+  /** Positions in the current batch that the fleet has accepted. Their rows stay until the whole batch has been submitted. */
   readonly #taken = new Set<number>();
 
   constructor(options: IntakeOptions) {
@@ -34,7 +37,7 @@ export class Intake {
     this.#options = options;
   }
 
-  /** Resolves once what is queued has been taken, or after a moment. */
+  /** Starts polling. Resolves once the queued messages have been submitted, or after `START_MS`. */
   async start(): Promise<void> {
     const { backlog, stopping, isResponsible } = this.#options;
     const look = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
@@ -45,7 +48,7 @@ export class Intake {
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
   }
 
-  /** Resolves when every message that was queued before the call has been taken or set aside. */
+  /** Resolves when every message that was queued before the call has been accepted or set aside. */
   takeAll(): Promise<void> {
     const begin = (): Promise<void> => {
       this.#nextPass = null;
@@ -54,7 +57,7 @@ export class Intake {
     return (this.#nextPass ??= this.#pass.then(begin, begin));
   }
 
-  /** Waits while the message is pending. Resolves with its row if it was set aside. */
+  /** Waits while the message is pending. Resolves with its row if it was set aside, and otherwise with null. */
   async arrival(id: string, signal?: AbortSignal): Promise<BacklogRow | null> {
     for (;;) {
       const { promise: progress } = this.#progress;
@@ -84,7 +87,7 @@ export class Intake {
     for (let rows = await backlog.next(); rows.length > 0; rows = await backlog.next()) {
       const read = await Promise.allSettled(rows.map((row) => row.message()));
       for (const one of read) if (one.status === 'rejected' && isTemporary(one.reason)) throw one.reason;
-      // All in one turn, which keeps their order.
+      // All messages are submitted in one turn of the event loop, which preserves their order.
       const sent = await Promise.allSettled(
         read.map((one, i) => (one.status === 'fulfilled' ? this.#take(rows[i]!, one.value) : Promise.reject(one.reason))),
       );
@@ -125,6 +128,7 @@ export class Intake {
   }
 }
 
+/** The error for a caller that awaits the result of a message that was set aside. */
 export async function refusalOf(row: BacklogRow): Promise<Error> {
   return new MessageFailedError(await row.error(), { reason: 'refused' });
 }

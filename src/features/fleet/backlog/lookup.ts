@@ -1,4 +1,7 @@
-/** Makes the methods that address a message also find one that is still in the backlog. */
+/**
+ * Wraps the methods that address a message by id (`result`, `signal`, `cancel`, ...) so that they also find a message that is
+ * still in the backlog, the durable queue for messages sent while the fleet was down.
+ */
 import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
 import { messageMethods } from '../../flow/message-methods.ts';
@@ -8,7 +11,7 @@ import { encodeError } from '../wire.ts';
 import { type Intake, refusalOf } from './intake.ts';
 import type { BacklogRow } from './table.ts';
 
-/** The partition of a message that has none yet. */
+/** The partition number that is reported for a message that is still in the backlog. */
 const BACKLOG = -1;
 
 export interface Addressing extends Pick<Flow, 'result' | 'settled'> {
@@ -18,6 +21,7 @@ export interface Addressing extends Pick<Flow, 'result' | 'settled'> {
 
 export type Overrides = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
 
+/** Returns the wrapped methods. `taken` gives access to the messages that the fleet has already accepted. */
 export function includingBacklog(
   flow: Addressing,
   taken: MessageAccess,
@@ -31,7 +35,7 @@ export function includingBacklog(
       const parts = await taken.parts(id);
       if (parts.length > 0 || !backlog.exists) return parts;
       const row = await backlog.find(id);
-      return row === null ? taken.parts(id) : partsOf(row, definition); // it may have moved in between
+      return row === null ? taken.parts(id) : partsOf(row, definition); // the fleet may have accepted it between the two lookups
     },
     read: (cursor, stop) =>
       cursor.partition === BACKLOG
@@ -39,7 +43,8 @@ export function includingBacklog(
         : taken.read(cursor, stop),
   };
 
-  // Looked up beforehand, because the answer to a signal is stored with its key. In turn, so that no signal overtakes another.
+  // The backlog is checked before a signal is sent, because a "not found" answer would be stored under the signal's idempotency
+  // key. Lookups of one id are chained, so that signals keep their order.
   const lookups = new Map<string, Promise<BacklogRow | null>>();
   const onceTaken = (id: string, use: (aside: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
     if (typeof id !== 'string' || !backlog.exists) return use(null);

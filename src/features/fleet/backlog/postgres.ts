@@ -1,4 +1,7 @@
-/** The backlog of a cluster: a table in its main database, encrypted if the fleet is. */
+/**
+ * Stores the backlog (messages sent while no node is up) of a cluster, in a table of its main database. The rows are encrypted if
+ * the fleet is.
+ */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { readRegions } from '../cluster/regions/registry.ts';
@@ -15,7 +18,9 @@ const SEALED = 'sealed:';
 
 type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 
-/** Until `giveUp` is aborted, its methods wait out an outage of the database. Without it, they fail at once. */
+/**
+ * Opens the backlog. Until `giveUp` is aborted, its methods retry during a database outage. Without `giveUp`, they fail at once.
+ */
 export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
   const { database, fleet } = link;
   await migrate(database, 'backlog', STEPS);
@@ -35,7 +40,10 @@ export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSig
   );
 }
 
-/** See `Backlog.add`. A client does not know which agent receives the message, so any region with its own database rules it out. */
+/**
+ * Adds a message, like `Backlog.add`. Throws if any region has its own database: the client does not know which agent receives
+ * the message, so it might put a region's data into the main database.
+ */
 export async function queueInCluster(link: Link, message: QueuedMessage): Promise<boolean> {
   const region = (await readRegions(link.database, link.fleet.name)).find(({ id }) => id !== null);
   if (region === undefined) return (await postgresBacklog(link)).add(message);

@@ -1,4 +1,7 @@
-/** The fleet's side of a send from a client that may queue: the message has a chosen id, and may have an idempotency key too. */
+/**
+ * The fleet's side of a send from a client with `queueWhenDown`. Such a client chooses the message's id itself, and may give an
+ * idempotency key too.
+ */
 import { boundedKey, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { acceptInput, type Input } from '../../flow/client.ts';
 import type { Receipt, SendOptions } from '../../flow/index.ts';
@@ -7,6 +10,7 @@ import type { FleetDefinition } from '../types.ts';
 
 export type SendChosen = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 
+/** Returns a function that validates such a message against the fleet's inputs and passes it to `submit`. */
 export function chosenSender(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): SendChosen {
   const inputs = new Map([...definition.inputs, ...definition.offers].map((one) => [one.type, one]));
   return async ({ type, data, key, ...options }) => {
@@ -16,9 +20,9 @@ export function chosenSender(definition: FleetDefinition, submit: (input: Input)
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${definition.name}, which accepts ${[...inputs.keys()].join(', ')}`,
       );
-    // The active span here is not the client's.
+    // An empty `traceparent` keeps the message from joining this process's active span, which is not the client's.
     const [, input] = acceptInput(inputs, contract, data, { traceparent: '', ...options }, newId());
-    // With the key itself, it is also a duplicate of what another sender has sent under that key.
+    // Using the client's key also deduplicates the message against those that other senders sent under the same key.
     return submit(key === undefined ? input : { ...input, idempotencyKey: boundedKey(key) });
   };
 }

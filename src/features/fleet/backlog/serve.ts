@@ -1,4 +1,4 @@
-/** Connects a running fleet to its backlog. */
+/** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
 import type { Input } from '../../flow/client.ts';
 import type { Receipt } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
@@ -14,11 +14,11 @@ interface ServeOptions extends Omit<IntakeOptions, 'send'> {
 }
 
 export interface ServedBacklog {
-  /** They replace those of the flow. */
+  /** Replacements for the flow's methods that also find messages in the backlog. */
   readonly methods: Overrides;
-  /** For the command server. */
+  /** The methods that the command server offers to clients in other processes. */
   readonly served: Overrides & { readonly access: MessageAccess; readonly sendAfterBacklog: SendChosen };
-  /** Call it once the fleet accepts messages. */
+  /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
 }
 

@@ -4,32 +4,36 @@ import type { SendOptions } from '../../flow/send-options.ts';
 
 const MESSAGES_MAX = 100_000;
 const BATCH_MAX = 256;
-const BATCH_BYTES = 8_000_000; // beyond the first message
+const BATCH_BYTES = 8_000_000; // a batch ends with the message that reaches this size
 
-/** It is JSON. `type` may be the name of a contract, and a delay is stored as `at`. */
+/** A message as it is stored, in JSON. `type` may also be a contract's short name, and a delay is stored as the time `at`. */
 export interface QueuedMessage extends Omit<SendOptions, 'delayMs'> {
   readonly id: string;
   readonly type: string;
   readonly data: unknown;
 }
 
-/** `refused` is tried again when the fleet starts, and `conflict` never. */
+/**
+ * A `refused` message was rejected by the fleet, and is tried again at its next start. A `conflict` has the id or key of another
+ * message with different data, and is never retried.
+ */
 export type BacklogState = 'pending' | 'refused' | 'conflict';
 
 export interface BacklogRow {
   readonly position: number;
   readonly state: BacklogState;
   readonly message: () => Promise<QueuedMessage>;
-  /** Why it was not taken. */
+  /** Why the fleet did not accept the message. */
   readonly error: () => Promise<string>;
 }
 
+/** The storage behind a backlog. `seal` encrypts a value if the fleet is encrypted, and `open` decrypts it. */
 export interface BacklogDatabase {
   readonly table: string;
   readonly isFile?: true;
   /** False while nothing has ever been queued, if that is known without a query. */
   exists(): boolean;
-  /** Commits durably. `$1` is the first value. */
+  /** Runs a statement and commits it durably. The placeholder `$1` is the first of `values`. */
   query<Row>(text: string, values: readonly (string | number)[]): Promise<Row[]>;
   seal(json: string): Promise<string>;
   open(stored: string): Promise<string>;
@@ -57,7 +61,10 @@ export class Backlog {
     return this.#database.exists();
   }
 
-  /** Resolves once it is durable. False if a message with its id and other data is waiting. It replaces one that was not taken. */
+  /**
+   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and different data is pending.
+   * A rejected message with the same id is replaced.
+   */
   async add(message: QueuedMessage): Promise<boolean> {
     const [table, hash] = [this.#table, sha256Hex(message.id)];
     const body = await this.#database.seal(JSON.stringify(message));
@@ -72,7 +79,8 @@ export class Backlog {
     const first = await (await this.find(message.id))?.message();
     if (first !== undefined) return isSame(first, message);
     const [counted] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
-    if (Number(counted!.total) < MESSAGES_MAX) return this.add(message); // the fleet has just taken what was in the way
+    // The fleet has just removed the row that blocked the insert.
+    if (Number(counted!.total) < MESSAGES_MAX) return this.add(message);
     throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
   }
 
@@ -82,7 +90,7 @@ export class Backlog {
     return row ?? null;
   }
 
-  /** The oldest that are pending. */
+  /** Returns the next batch: the oldest pending messages, up to `BATCH_MAX` and `BATCH_BYTES`. */
   async next(): Promise<BacklogRow[]> {
     if (!this.exists) return [];
     return this.#rows(
@@ -97,7 +105,7 @@ export class Backlog {
     );
   }
 
-  /** In any state. */
+  /** Returns the rows, in any state, whose message matches the predicate. */
   async filter(isChosen: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
@@ -112,7 +120,7 @@ export class Backlog {
     return found;
   }
 
-  /** Also removes from its file what was deleted earlier. */
+  /** Removes rows and, in SQLite, vacuums the file so that no deleted data remains in it. */
   async erase(rows: readonly BacklogRow[]): Promise<void> {
     await this.remove(rows);
     if (this.exists && this.#database.isFile === true) await this.#database.query('VACUUM', []);
@@ -123,6 +131,7 @@ export class Backlog {
     if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE fleet = $1 AND position IN (${positions})`);
   }
 
+  /** Marks a message as rejected, and keeps it with the error. */
   async setAside({ position }: BacklogRow, state: Exclude<BacklogState, 'pending'>, error: string): Promise<void> {
     const sealed = await this.#database.seal(JSON.stringify(error));
     await this.#query(

@@ -1,4 +1,7 @@
-/** Enters a node in the roster, unless its database, its name, its clock or its lack of NATS would break the cluster. */
+/**
+ * Admits a starting node to its cluster by adding it to the roster, the table of nodes in PostgreSQL. A node is rejected if its
+ * database cannot commit, its name is taken, its clock is skewed, or it and another node cannot talk over NATS.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
@@ -16,8 +19,8 @@ export async function checkDatabase(database: Database, onWarning: (detail: stri
 }
 
 /**
- * A node in the way may have died with its lease still running, so this waits until it either renews that lease or loses it.
- * `replaces` is the session of an earlier process that is known to have ended.
+ * Adds the node to the roster. A conflicting node may have died with an unexpired lease, so this waits until that node either
+ * renews its lease (and then throws) or loses it. `replaces` is the session id of an earlier process that is known to have ended.
  */
 export async function enterRoster(
   database: Database,
@@ -30,12 +33,12 @@ export async function enterRoster(
   const firstSeen = new Map<string, number>();
   for (; ; await sleep(POLL_MS)) {
     const isIn = await database.transaction(async (transaction) => {
-      // Nodes that start together enter one after the other.
+      // The row lock serializes nodes that start at the same time.
       await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);
       const roster = await readRoster(transaction, fleet.name);
       const skew = clockProblem(roster);
       if (skew !== null) throw new SkeinError('clock-skew', skew);
-      // A home that was copied names a session that may be alive.
+      // A copied state directory names a session that may still be alive, so the machine and the path must match too.
       const ended = roster.nodes.find(
         (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
       );
@@ -56,7 +59,7 @@ export async function enterRoster(
   }
 }
 
-/** Why a node cannot run beside `other`, if that is alive. */
+/** Returns the error that prevents `node` from running beside `other`, or null if there is none or `other` is not alive. */
 export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): SkeinError | null {
   if (!isLive(other)) return null;
   const where = `process ${other.pid} on ${other.machine}`;
@@ -78,7 +81,10 @@ export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: Node
   return null;
 }
 
-/** Leases do not depend on a node's clock, but timers, schedules and the times in the ledger do. */
+/**
+ * Describes an excessive clock skew, or returns null. Leases do not depend on a node's clock, but timers, schedules and the times
+ * in the ledger do.
+ */
 export function clockProblem({ skewMs }: Pick<Roster, 'skewMs'>): string | null {
   if (Math.abs(skewMs) <= SKEW_MS_MAX) return null;
   const by = `${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;

@@ -1,4 +1,7 @@
-/** `ask`: finds the node behind a target, and repeats the request until that node, or the host's next owner, has answered. */
+/**
+ * Sends control requests within a cluster. The target is a node, or a host (a partition of the fleet), whose current owner is
+ * looked up in the roster of nodes. A request is retried until it is answered or times out, also across a change of owner.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, messageOf, PayloadTooLargeError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
@@ -20,7 +23,10 @@ export interface Envelope {
   readonly request: ControlRequest;
 }
 
-/** Takes an encoded envelope to a node. Null if it did not arrive. What it throws is final if it has the code `no-route`. */
+/**
+ * Delivers an encoded envelope to a node and returns the reply, or null if it did not arrive. An error with the code `no-route`
+ * is not retried.
+ */
 export type Carrier = (node: NodeInfo, envelope: string, signal: AbortSignal) => Promise<string | null>;
 
 export class Asker {
@@ -35,7 +41,7 @@ export class Asker {
   #readError: string | null = null;
   #isClosed = false;
 
-  /** `problem` says why messages cannot pass, for the error after a timeout. */
+  /** `problem` returns the reason why the transport is down, if it is, for the error message after a timeout. */
   constructor(database: Queryable, fleet: FleetSettings, roster: Roster, carry: Carrier, problem: () => string | null) {
     this.#database = database;
     this.#fleet = fleet;
@@ -48,6 +54,7 @@ export class Asker {
     return this.#roster;
   }
 
+  /** Caches a roster, unless the cached one was read later. */
   learn(roster: Roster): Roster {
     if (roster.askedAt > this.#roster.askedAt) this.#roster = roster;
     this.#readError = null;
@@ -96,7 +103,10 @@ export class Asker {
     return nodes.find((node) => node.name === name && isLive(node)) ?? null;
   }
 
-  /** Ends without an answer when the target has moved: a node that is paused or cut off never says so. */
+  /**
+   * Sends the request once. Returns null if it times out or the target moves to another node, since a paused or disconnected node
+   * would never reply.
+   */
   async #attempt(
     target: AskTarget,
     node: NodeInfo,
@@ -124,7 +134,10 @@ export class Asker {
     }
   }
 
-  /** In the background, so that requests go on by the last roster while the database is away. */
+  /**
+   * Refreshes the roster if it is older than `ageMs`. This runs in the background, so that requests continue with the cached
+   * roster during a database outage.
+   */
   #reread(ageMs: number): void {
     const isFresh = performance.now() - Math.max(this.#readAt, this.#roster.askedAt) < ageMs;
     if (isFresh || this.#reading !== null || this.#isClosed) return;
@@ -147,7 +160,7 @@ export class Asker {
   }
 }
 
-/** Why the live nodes do not hold a host; null if none has given a reason. */
+/** Lists the reasons that live nodes have given for refusing to own a host. Returns null if there are none. */
 export function refusalsOf({ nodes }: Roster, host: string): string | null {
   const reasons = nodes.filter((node) => isLive(node) && Object.hasOwn(node.refuses, host));
   return reasons.map(({ name, refuses }) => `${name}: ${refuses[host]}`).join('; ') || null;

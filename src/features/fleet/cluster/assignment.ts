@@ -1,11 +1,15 @@
-/** Decides which node should hold which host. Every node computes it from the same roster, so no leader is needed. */
+/**
+ * Balances the hosts (partitions) of a clustered fleet over its nodes. Every node computes the assignment from the same roster of
+ * nodes and owners, so no leader is needed.
+ */
 import type { HostOwner, NodeInfo } from './types.ts';
 
 type Candidate = Pick<NodeInfo, 'name' | 'state' | 'nats' | 'accepts'>;
 
 /**
- * A host stays with its owner unless that no longer accepts it, or holds at least two more than another node that does. Null if no
- * node accepts it. `nodes` and `owners` must be in the same order on every node.
+ * Maps each host to the node that should own it, or to null if no node accepts it. A host stays with its owner unless the owner
+ * no longer accepts it, or has at least two more hosts than another node that does. `nodes` and `owners` must be in the same
+ * order on every node.
  */
 export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOwner[]): Map<string, string | null> {
   const up = nodes.filter(({ state }) => state === 'up');
@@ -23,9 +27,10 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
 
   for (const { host, node } of owners) if (node !== null && eligible.get(host)!.includes(node)) move(host, node);
   const free = owners.map(({ host }) => host).filter((host) => plan.get(host) === null && eligible.get(host)!.length > 0);
-  // The most constrained first, so that the others can fill the gaps.
+  // Place the hosts with the fewest eligible nodes first, so that the others can fill the gaps.
   for (const host of free.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length)) move(host, lightest(host)!);
-  // Each move lowers the sum of the squared loads, so this ends. Of equal moves, one of a host that moves anyway is free.
+  // Rebalance. Each move lowers the sum of the squared loads, so the loop terminates. On a tie, prefer a host that had no owner,
+  // since moving it costs no handover.
   const movable = [...new Set([...free, ...plan.keys()])].filter((host) => plan.get(host) !== null);
   for (;;) {
     let best = { host: '', gap: 1 };
@@ -38,7 +43,7 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
   }
 }
 
-/** A node that has lost NATS cannot be asked, so it holds only what no connected node accepts. */
+/** The nodes that may own a host. A node that has lost NATS is unreachable, so it is eligible only if no connected node is. */
 function eligibleFor(host: string, nodes: readonly Candidate[]): string[] {
   const willing = nodes.filter(({ accepts }) => accepts.includes(host));
   const connected = willing.filter(({ nats }) => nats !== 'down');

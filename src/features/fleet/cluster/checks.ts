@@ -1,4 +1,7 @@
-/** The checks that a node makes when it joins, for `skein doctor`. They change nothing in the database. */
+/**
+ * Runs the checks that a node makes when it joins a cluster, and reports them for `skein doctor`. They change nothing in the
+ * database.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
@@ -16,14 +19,14 @@ import type { FleetSettings } from './types.ts';
 const PING_MS = 5000;
 
 export interface CheckClusterOptions extends ConnectClusterOptions, WantedSettings {
-  /** The name that a node would join under. The node that runs in `home` may have it. */
+  /** The name that a node would join under. It is no conflict if the node running in the state directory `home` has it. */
   readonly node?: string | undefined;
 }
 
 export interface ClusterCheck {
   readonly name: 'certificate' | 'key' | 'postgres' | 'clock' | 'nats' | 'settings' | 'node' | 'roster' | 'partitions';
   readonly ok: boolean;
-  /** What was found, or the cause and the fix. It has no password. */
+  /** What was found, or the cause and the fix. It never contains a password. */
   readonly detail: string;
 }
 
@@ -98,6 +101,7 @@ async function checkFleet(
   ];
 }
 
+/** Pings every live node over NATS. Returns the errors of those that did not answer, or null if all did. */
 async function silentNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
   const link = await connectCluster({ ...options, fleet: fleet.name });
   const asked = nodes.filter((node) => isLive(node) && node.nats !== 'none');

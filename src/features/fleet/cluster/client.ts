@@ -1,4 +1,7 @@
-/** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
+/**
+ * Connects a process that is not a node, such as the CLI, to a cluster. It opens the database at once, and connects to NATS only
+ * when it first sends a request to a node that it cannot reach over a local socket.
+ */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
@@ -20,14 +23,14 @@ const SOCKET_MS = 60_000;
 export interface ConnectClusterOptions extends ClusterAddress {
   /** Default: the only fleet of the database. */
   readonly fleet?: string | undefined;
-  /** A node that runs in this home is asked over its socket. */
+  /** A state directory. A node that runs in it is reached over its Unix socket instead of NATS. */
   readonly home?: string | undefined;
   readonly regionStores?: RegionUrls | undefined;
 }
 
 /** A link that also reads the databases of regions. */
 export interface ClusterClient extends ClusterLink {
-  /** The databases as they were found at the first call. */
+  /** The fleet's main and regional databases. They are looked up at the first call and then cached. */
   stores(): Promise<FleetStores>;
 }
 

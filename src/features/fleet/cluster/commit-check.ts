@@ -1,4 +1,6 @@
-/** The test commit that a node makes when it starts, with its outcome as a value, for `skein doctor`. */
+/**
+ * Checks that a cluster's database can store a commit, as a node does when it starts, and reports the outcome for `skein doctor`.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 
@@ -18,6 +20,7 @@ export async function checkCommit(database: Database): Promise<CommitCheck> {
     await trialCommit(database);
     return { name: 'commit', ok: true, detail: `${what} succeeded` };
   } catch (error) {
+    // 42501 is PostgreSQL's `insufficient_privilege`.
     const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
     return { name: isDenied ? 'permissions' : 'commit', ok: false, detail: `${what} failed: ${messageOf(error)}` };
   }

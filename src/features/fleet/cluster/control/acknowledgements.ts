@@ -1,4 +1,7 @@
-/** What each node says to a halt. Answers are rows, so that halting needs the database only. */
+/**
+ * Records and collects the acknowledgements that the nodes of a cluster give for a halt. They are database rows, so halting works
+ * without NATS. A halt is identified by its epoch, its sequence number in the cluster's halt log.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { haltAnswers } from '../../../../platform/halt/leases.ts';
 import { type Halted, type HaltRegister, isAlive } from '../../../../runtime/embedded/index.ts';
@@ -8,7 +11,7 @@ const WAIT_MS = 5000;
 const LOOK_MS = 50;
 
 interface Answer extends Halted {
-  /** Null if the halt's scope matches something on the node. Otherwise the scopes that it has. */
+  /** Null if the halt's scope matches something on the node. Otherwise the scopes that do exist there. */
   readonly unknown: readonly string[] | null;
 }
 
@@ -16,7 +19,7 @@ export interface NodeAnswer extends Answer {
   readonly fleet: string;
   readonly node: string;
   readonly state: 'acknowledged' | 'silent';
-  /** Whether its lease has run out, so that it starts nothing anyway. */
+  /** Whether the node's lease has expired, in which case it starts no work anyway. */
   readonly leaseExpired: boolean;
   readonly leaseMs: number;
 }
@@ -39,7 +42,10 @@ export function acknowledger(database: Queryable, register: HaltRegister, fleet:
   };
 }
 
-/** Every node in the roster of any fleet, once all live ones have answered or five seconds have passed. */
+/**
+ * Waits until all live nodes have acknowledged the halt, for at most five seconds. Returns an entry for every node of every fleet
+ * in the database.
+ */
 export async function awaitAnswers(database: Queryable, epoch: number): Promise<NodeAnswer[]> {
   const query = `SELECT n.fleet, n.name AS node, n.expires_at < now() AS "leaseExpired", f.lease_ms AS "leaseMs", a.answer
     FROM skein.cluster_node n JOIN skein.cluster_fleet f ON f.name = n.fleet
@@ -64,6 +70,7 @@ export function nodesToAsk(database: Queryable): Promise<readonly Pick<NodeAnswe
   );
 }
 
+/** Returns the scopes that exist on this node, without internal ones, or null if `scope` is among them. */
 function scopesIfUnmatched(register: HaltRegister, scope: string): string[] | null {
   const present = register.present().filter(({ process }) => isAlive(process));
   const known = new Set(present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]));

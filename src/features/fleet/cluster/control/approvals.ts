@@ -1,4 +1,7 @@
-/** The approval requests of a clustered fleet: read from the database, and decided by the node that holds the partition. */
+/**
+ * Lists and decides the approval requests of a clustered fleet. Requests are read from the database, and a decision is sent to
+ * the node that owns the request's partition.
+ */
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { hostAddress } from '../../../../platform/host-address.ts';
 import { refuse } from '../../../../platform/problem.ts';
@@ -13,7 +16,7 @@ import { isLive } from '../roster.ts';
 import type { ClusterLink } from '../types.ts';
 import { readPartitions, storedBlobs } from './stored.ts';
 
-/** One for each partition. `load` knows the data of the requests that `isShown` picks. */
+/** Returns the approval requests of each partition. Large payloads are fetched only for the requests that `isShown` selects. */
 export async function readClusterApprovals(
   link: ClusterClient,
   isShown: (record: ApprovalRecord) => boolean,
@@ -38,7 +41,10 @@ export async function readClusterApprovals(
   return flows;
 }
 
-/** Runs a command of a partition. It waits out a takeover, but not a fleet that has no node. `next` follows a refusal. */
+/**
+ * Sends a control request to a partition. It waits while another node takes the partition over, but fails at once if no node is
+ * running. `next` is the command to suggest to the user if the request is rejected.
+ */
 export async function tellPartition(
   link: ClusterLink,
   host: string,

@@ -1,6 +1,7 @@
 /**
- * The policy gate cannot wait, so it reads large payloads from the host's directory. This copies them there from the database before
- * the host hears that a commit which names them is durable, which is when it asks the gate. Copies are deleted once they are unused.
+ * Caches large payloads (blobs) of a clustered fleet in local files. The policy gate is synchronous, so it reads blobs from the
+ * host's directory and not from the database. The host consults the gate when a commit becomes durable, so this delays that
+ * notification until the blobs that the commit refers to are copied. Unused copies are deleted.
  */
 import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -11,23 +12,26 @@ import { BLOB_FIELD } from '../../../../core/protocol/index.ts';
 import { blobPath, fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 
 const UNUSED_MS = 120_000;
-/** In canonical JSON, also inside a string. */
+/** Matches a blob reference in canonical JSON, also when it is escaped inside a string. */
 const REFERENCE = /\$skein\.blob\.v1\\*":\{\\*"bytes\\*":(\d+),\\*"sha256\\*":\\*"([0-9a-f]{64})/g;
 
-/** `directory` belongs to the cache until `closed` is aborted. */
+/** Wraps a backend with the cache. `directory` belongs to the cache until `closed` is aborted. */
 export function withBlobCache(backend: HostBackend, directory: string, closed: AbortSignal): HostBackend {
   const clear = (): void => {
     try {
       rmSync(directory, { recursive: true, force: true });
     } catch {
-      // a copy was being written; the next holder on this node removes it
+      // a copy was being written; the directory is cleared again when this node next opens the partition
     }
   };
   clear();
   const files = fileBlobs(directory);
   const cached = new Map<string, { usedAt: number; readonly copied: Promise<unknown> }>();
   let sweeping: Promise<unknown> = Promise.resolve();
-  /** Never rejects: if the gate needs a copy that is missing, it denies the message and names the blob. */
+  /**
+   * Ensures that a local copy exists. Never rejects: if the gate needs a copy that is missing, it denies the message and names
+   * the blob.
+   */
   const keep = (ref: BlobRef, content?: Uint8Array | string): Promise<unknown> => {
     const copy = async (): Promise<unknown> => files.put(content ?? (await backend.blobs.get(ref)));
     const entry = cached.get(ref.sha256) ?? { usedAt: 0, copied: sweeping.then(copy).catch(() => cached.delete(ref.sha256)) };
@@ -43,7 +47,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   }, UNUSED_MS / 4).unref();
   closed.addEventListener('abort', () => (clearInterval(sweep), clear()), { once: true });
 
-  /** Calls `done` once the blobs are here, and after every earlier `done`. */
+  /** `whenKept` calls `done` once the blobs are cached. This queue keeps the callbacks in order. */
   let queue: Promise<unknown> = Promise.resolve();
   const whenKept = (refs: readonly BlobRef[], done: () => void): void => {
     if (refs.length === 0 && waiting === 0) return done();
@@ -84,7 +88,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   };
 }
 
-/** The gate sees only what the host itself has recorded: activities that are to start, and messages that are to be delivered. */
+/** The blobs that the gate may need. It sees only the host's own records: activities to start and messages to deliver. */
 function blobsIn(writes: readonly RecordWrite[]): BlobRef[] {
   return writes.flatMap(({ room, value }) =>
     room === HOST_ROOM && value?.includes(BLOB_FIELD) === true

@@ -1,6 +1,7 @@
 /**
- * The halt log of a cluster: the same signed orders as in a state directory, as rows. Until operators are named, any key may sign,
- * so whoever can write to the database can halt and resume. Afterwards any key can still halt.
+ * The halt log of a cluster: the same signed halt and resume orders as in a state directory, stored as database rows and numbered
+ * by epoch. Until operators are named, any key may sign, so anyone with write access to the database can halt and resume.
+ * Afterwards any key can still halt.
  */
 import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
@@ -12,7 +13,10 @@ import type { Queryable } from '../../../../runtime/postgres/index.ts';
 
 export class ClusterHaltLog {
   readonly database: Queryable;
-  /** It holds the random id of the database in place of a key, which tells the logs of two clusters apart. */
+  /**
+   * The initial set of signers. One entry has the database's random id in place of a key, which distinguishes the logs of two
+   * clusters.
+   */
   readonly firstAuthority: HaltAuthority;
 
   private constructor(database: Queryable, id: string) {
@@ -24,13 +28,13 @@ export class ClusterHaltLog {
     this.firstAuthority = { signers, resumeNeeds: 1 };
   }
 
-  /** The tables must exist. */
+  /** Opens the log. The control tables must already exist. */
   static async open(database: Queryable): Promise<ClusterHaltLog> {
     const [row] = await database.query<{ id: string }>('SELECT id FROM skein.control');
     return new ClusterHaltLog(database, row!.id);
   }
 
-  /** The orders from this epoch on, not yet verified. */
+  /** Returns the orders from the epoch `first` on, without verifying them. */
   async ordersFrom(first: number): Promise<SignedHaltOrder[]> {
     const query = 'SELECT epoch, signed FROM skein.control_halt WHERE epoch >= $1 ORDER BY epoch';
     const rows = await this.database.query<{ epoch: number; signed: string }>(query, [first]);
@@ -43,7 +47,7 @@ export class ClusterHaltLog {
     });
   }
 
-  /** Throws if a row cannot be verified. Nodes start nothing in that case. */
+  /** Reads and verifies the whole log. Throws if a row cannot be verified, in which case nodes start no work. */
   async read(): Promise<HaltLog> {
     const log = new HaltLog(this.firstAuthority, primitives);
     for (const signed of await this.ordersFrom(1)) {
@@ -54,8 +58,8 @@ export class ClusterHaltLog {
   }
 
   /**
-   * Runs `decide` on the present log and stores the one order that it may append. If another writer came first, it runs again.
-   * Of the orders with the same `origin`, only the first is stored.
+   * Runs `decide` on the current log and stores the one order that it may append. If another writer appended first, `decide` runs
+   * again. `origin` is an idempotency key: of the orders with the same one, only the first is stored.
    */
   async change<T>(decide: (record: OrderRecord) => T, origin: string | null = null): Promise<T> {
     for (;;) {

@@ -1,6 +1,7 @@
 /**
- * Keeps a state directory's halt record in step with its cluster. The record follows the cluster's log as it would another
- * machine's. Halts that were written to the directory alone, by a rule or during an outage, are passed on to the cluster.
+ * Synchronizes the halt log of a node's state directory with that of its cluster. The local log follows the cluster's, that is,
+ * it copies its orders, as it would another machine's. Halts that were written only locally, by an alert rule or during a
+ * database outage, are published to the cluster. An epoch is an order's sequence number in a log.
  */
 import { canonicalJson, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
 import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
@@ -14,7 +15,7 @@ import { HaltRecordError, type HaltRegister } from '../../../../runtime/embedded
 import type { Operator } from '../../../../runtime/embedded/index.ts';
 import { type ClusterHaltLog, untrusted } from './halt-log.ts';
 
-/** Runs and meshes are numbered by each state directory for itself. */
+/** Whether a scope is meaningful only in one state directory. Each directory numbers its runs and meshes independently. */
 export function isLocalScope(scope: string): boolean {
   return /^(?:run|mesh|sector|cluster)(?:\/|$)/.test(scope);
 }
@@ -22,6 +23,7 @@ export function isLocalScope(scope: string): boolean {
 /** The halts of a state directory that are not copies of the cluster's. */
 export function localHalts(log: HaltLog): HaltRow[] {
   const rows = log.inForce(null).map((one) => rowOf(one, log));
+  // `there` is set only on a halt that was copied from the followed log.
   return rows.filter(({ there }) => there === undefined);
 }
 
@@ -30,10 +32,10 @@ export class HaltMirror {
   readonly #own: Operator;
   readonly #cluster: ClusterHaltLog;
   readonly #home: string;
-  /** The local epoch up to which halts were passed on. */
+  /** The local epoch up to which halts have been published to the cluster. */
   #published = -1;
 
-  /** Throws `HaltRecordError` or `KeysError`. */
+  /** Throws `HaltRecordError` or `KeysError` if the halt log or the keys in the state directory `home` cannot be read. */
   constructor(home: string, cluster: ClusterHaltLog) {
     const { register, own } = openHalts(home);
     [this.register, this.#own] = [register, { ...own, name: CLUSTER_NODE }];
@@ -45,24 +47,26 @@ export class HaltMirror {
     return followed !== null && canonicalJson(followed.firstAuthority) === canonicalJson(this.#cluster.firstAuthority);
   }
 
-  /** Afterwards the record has every order that the cluster had when this was called. Starts following if need be. */
+  /**
+   * Copies every order that the cluster has at the time of the call to the local log. Starts following the cluster if necessary.
+   */
   async pull(): Promise<void> {
     if (!this.isFollowing) await this.#follow();
     const last = this.register.read().followed!.orders.at(-1);
     const orders = await this.#cluster.ordersFrom(last?.epoch ?? 1);
     if (last === undefined || canonicalJson(orders[0]?.order ?? null) === canonicalJson(last)) return this.#relay(orders);
-    // The database was restored to an earlier state. The halts that it has lost become local ones, and are passed on again.
+    // The database was restored to an earlier state. The halts that it has lost become local ones, and are published again.
     await this.#follow();
     this.#relay(await this.#cluster.ordersFrom(1));
   }
 
-  /** Call after `pull`. */
+  /** Publishes the local halts to the cluster. Call it after `pull`. */
   async publish(): Promise<void> {
     const log = this.register.read();
     const { epoch } = log;
     if (epoch === this.#published) return;
     for (const { id, scope, level, by, reason, at } of localHalts(log)) {
-      // An unsigned halt stands for a damaged row, which concerns this directory only.
+      // An unsigned halt is the placeholder for a damaged row, which concerns only this directory.
       if (isLocalScope(scope) || log.signerOf(haltEpoch(id)!).publicKey === '') continue;
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
       const origin = `${this.#own.publicKey} ${id} ${at}`;
@@ -70,7 +74,8 @@ export class HaltMirror {
       if (!appended.ok)
         throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
       await this.pull();
-      // Refused for a kill, and if the directory has named operators. The halt then also stays here.
+      // Resume the local original, now that the cluster has a copy. This is rejected for a kill, or if the directory has named
+      // operators; the halt then stays in force locally too.
       resumeHalt(this.register, this.#own, id, 'passed on to the cluster');
     }
     this.#published = epoch;
@@ -111,7 +116,7 @@ export class HaltMirror {
         if (isNew(relayed)) appendFollowed(this.register, this.#own, { kind: 'relay', relayed });
       } catch (error) {
         if (error instanceof HaltRecordError) throw error;
-        // Otherwise another process of this directory was faster.
+        // If the order is no longer new, another process that uses this directory has copied it first.
         if (isNew(relayed)) throw untrusted(relayed.order.epoch, messageOf(error));
       }
   }

@@ -1,4 +1,6 @@
-/** Moves what restricts an embedded fleet into a cluster, so that it holds whichever node starts first. */
+/**
+ * Copies an embedded fleet's policy and halts into a cluster's database, so that they apply no matter which node starts first.
+ */
 import { PolicyFiles } from '../../../../platform/policy/state.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import { ClusterHaltLog } from './halt-log.ts';

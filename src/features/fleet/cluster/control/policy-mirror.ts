@@ -1,6 +1,7 @@
 /**
- * Copies the policy between a cluster's database and a state directory. Whichever has fewer activations gets those that it lacks.
- * Each gate verifies the reviewers' signatures itself, so the database is not trusted to say what is active.
+ * Synchronizes the policy files and their activation history between a cluster's database and a node's state directory. The side
+ * with fewer activations receives those that it lacks. Each policy gate verifies the reviewers' signatures itself, so the
+ * database is not trusted to decide what is active.
  */
 import type { ActivationRecord } from '../../../../core/governance/index.ts';
 import { canonicalJson, type Json, SkeinError } from '../../../../core/kernel/index.ts';
@@ -9,7 +10,7 @@ import { policyState } from '../../../../platform/policy/policy.ts';
 import type { PolicyFiles } from '../../../../runtime/embedded/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 
-/** Another text after every change in the database. */
+/** Returns a token that changes whenever the policy in the database changes. */
 export async function policyRevision(database: Queryable): Promise<string> {
   const [row] = await database.query<{ revision: string }>(
     `SELECT (SELECT count(*) FROM skein.control_policy) || '/' ||
@@ -20,7 +21,7 @@ export async function policyRevision(database: Queryable): Promise<string> {
 
 /** Brings the directory up to date, and returns the files that the database has. Throws if their histories differ. */
 export async function pullPolicy(database: Queryable, files: PolicyFiles): Promise<ReadonlyMap<string, string>> {
-  // The activations first: the set of each was stored no later than it.
+  // Read the activations before the files. An activation's files are never stored after it, so none can be missing.
   const theirs = await readActivations(database);
   const rows = await database.query<{ name: string; content: string }>('SELECT name, content FROM skein.control_policy_file');
   const ours = activationsIn(files);
@@ -34,7 +35,7 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
   return new Map(rows.map(({ name, content }) => [name, content]));
 }
 
-/** Stores what the directory has added since `pullPolicy` returned `pulled`. False if another activation came first. */
+/** Stores what the directory has added since `pullPolicy` returned `pulled`. Returns false if another activation came first. */
 export async function pushPolicy(database: Database, files: PolicyFiles, pulled: ReadonlyMap<string, string>): Promise<boolean> {
   const ours = activationsIn(files);
   const changed = [...files.shared()].filter(([name, content]) => pulled.get(name) !== content);
@@ -55,12 +56,12 @@ export async function pushPolicy(database: Database, files: PolicyFiles, pulled:
   });
 }
 
-/** Both ways. */
+/** Pulls and then pushes. Throws if the two histories have diverged. */
 export async function mirrorPolicy(database: Database, files: PolicyFiles): Promise<void> {
   if (!(await pushPolicy(database, files, await pullPolicy(database, files)))) throw diverged(files);
 }
 
-/** The hash of the set that was last activated or rolled back to. */
+/** The hash of the policy set that was last activated or rolled back to, or null if there is none. */
 export async function activePolicy(database: Queryable): Promise<string | null> {
   const last = (await readActivations(database)).at(-1);
   return last === undefined ? null : (JSON.parse(last) as ActivationRecord).policy;

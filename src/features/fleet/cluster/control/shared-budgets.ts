@@ -1,7 +1,7 @@
 /**
- * Holds the partitions of a node to the budgets of the whole fleet. Each partition commits its own account, and each node reads all
- * of them ten times a second. Between two readings a node spends at most its share of what was left, so nodes slow down as they
- * near a limit instead of each using up the rest.
+ * Enforces the budgets of a whole clustered fleet on the partitions of one node. Each partition commits its own spending account,
+ * and each node reads all accounts from the database ten times a second. Between two readings a node spends at most its share of
+ * what was left, so nodes slow down near a limit instead of each using up the remainder.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import {
@@ -20,26 +20,30 @@ export const READ_MS = 100;
 const AGE_MS_MAX = 1000;
 const CONFIRM_MS_MAX = 5000;
 
-/** By agent or `WHOLE`, then by partition. */
+/** Accounts by budget (an agent's name, or `WHOLE` for the fleet), then by partition. */
 export type Accounts = ReadonlyMap<string, ReadonlyMap<string, Account>>;
 
 export class NodeBudgets {
-  /** The accounts of the partitions that are open here, by partition and then by agent. They may be ahead of the database. */
+  /** The accounts of the partitions open on this node, by partition and then by budget. They may be ahead of the database. */
   readonly #live = new Map<string, Map<string, Account>>();
   #read: Accounts = new Map();
   #readAt = -Infinity;
   #nodes = 1;
   readonly #readers = new Set<() => void>();
 
-  /** `readAt` is the `performance.now()` at which the reading began. `nodes` is the number of live nodes. */
+  /**
+   * Records a reading of the database. `readAt` is the `performance.now()` at which it began, and `nodes` is the number of live
+   * nodes.
+   */
   learn(accounts: Accounts, readAt: number, nodes: number): void {
     [this.#read, this.#readAt, this.#nodes] = [accounts, readAt, Math.max(1, nodes)];
     for (const reader of this.#readers) reader();
   }
 
   /**
-   * Whether all reservations fit, by a reading that begins after this call. Each node commits its reservation and then reads, so of
-   * two that take the same room, at least one sees the other. False if there is no reading in time.
+   * Resolves with whether all reservations fit the budget, according to a reading that begins after this call. Each node commits
+   * its reservation and then reads, so if two nodes reserve the same remainder, at least one sees the other. Resolves with false
+   * if no reading arrives in time.
    */
   confirm(who: string, limit: Budget): Promise<boolean> {
     const since = performance.now();
@@ -57,7 +61,7 @@ export class NodeBudgets {
     });
   }
 
-  /** For a partition, until `closed` is aborted. */
+  /** Returns one partition's view of the shared budgets. Its live accounts count until `closed` is aborted. */
   of(partition: string, closed: AbortSignal): SharedBudgets {
     const own = new Map<string, Account>();
     if (!closed.aborted) this.#live.set(partition, own);
