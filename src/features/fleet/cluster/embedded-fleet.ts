@@ -1,4 +1,7 @@
-/** Keeps a node from leaving behind the work of an embedded fleet that has the same name and home. */
+/**
+ * Stops a cluster node from starting in a state directory that has an embedded (single-process) fleet of the same name with
+ * unfinished work, which the node would otherwise abandon.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';

@@ -1,4 +1,7 @@
-/** The connection of `connectFleet` and the CLI to a cluster from outside. Any node answers for the whole fleet. */
+/**
+ * Connects `connectFleet` and the CLI to a cluster from outside. Any node can answer for the whole fleet, so requests go to one
+ * live node and fail over to another.
+ */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -10,11 +13,14 @@ import { connectCluster, type ConnectClusterOptions } from './client.ts';
 import { readRecord } from './home.ts';
 import type { ClusterLink } from './types.ts';
 
-const [ANSWER_MS_MIN, ANSWER_MS_MAX] = [4000, 10_000]; // between them, a lease period
+const [ANSWER_MS_MIN, ANSWER_MS_MAX] = [4000, 10_000]; // a request times out after one lease period, clamped to this range
 const IDLE_MS = 1000;
 const RETRY_MS = 200;
 
-/** Waits up to `waitMs` for a node. The connection closes its link whenever it is idle, so `close` only does that sooner. */
+/**
+ * Connects, waiting up to `waitMs` for a node. The connection releases its resources whenever it is idle, so calling `close` is
+ * optional.
+ */
 export async function connectToNodes(
   options: ConnectClusterOptions,
   waitMs: number,
@@ -29,7 +35,7 @@ export async function connectToNodes(
         const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
         return { connection, close: () => nodes.close() };
       }
-      // A node that has just died is still in the roster, and another may be up.
+      // A node that has just died is still listed as up. Wait longer in that case, since another node may answer.
       const until = started + (nodes.hasFoundNode ? Math.max(waitMs, reconnectMs) : waitMs);
       if (typeof answer === 'string' && Date.now() >= until) throw new SkeinError('not-running', answer, { retryable: true });
     }
@@ -39,8 +45,9 @@ export async function connectToNodes(
   }
 }
 
+/** Sends requests to one live node of a cluster, and picks another after a failure. */
 export class AnyNode {
-  /** Whether the roster had a node that is up when it was last read. */
+  /** Whether any node was listed as up when the list of nodes was last read. */
   hasFoundNode = false;
   #options: ConnectClusterOptions;
   #link: Promise<ClusterLink> | null = null;
@@ -54,7 +61,10 @@ export class AnyNode {
     this.#options = options;
   }
 
-  /** Text if no node answered. Throws what a retry cannot fix, such as a wrong password. */
+  /**
+   * Sends one request. Returns the reason as a string if no node answered. Throws errors that a retry cannot fix, such as a wrong
+   * password.
+   */
   async exchange(request: FleetRequest): Promise<FleetAnswer | string> {
     try {
       const link = await this.#acquire();
@@ -64,7 +74,7 @@ export class AnyNode {
         this.#silent = node;
         throw error;
       });
-      if (!answer.ok || 'error' in answer) this.#node = null; // it may be starting or stopping
+      if (!answer.ok || 'error' in answer) this.#node = null; // the node may be starting or stopping, so choose again next time
       return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
     } catch (error) {
       this.#node = null;
@@ -75,13 +85,14 @@ export class AnyNode {
     }
   }
 
-  /** See `Backlog.add`. It needs only PostgreSQL. */
+  /** Queues a message for a fleet that is down, like `Backlog.add`. It needs only PostgreSQL. */
   async queue(message: QueuedMessage): Promise<boolean> {
     try {
       return await queueInCluster(await this.#acquire(), message);
     } catch (error) {
       if (!(error instanceof SkeinError && error.code === 'not-running')) throw error;
-      // Its first node decides whether it is encrypted and where its data may be.
+      // Nothing can be queued before the fleet's first start, which determines whether it is encrypted and where its data may be
+      // stored.
       throw new SkeinError(error.code, `${error.message}, so nothing was queued: start it once with skein up`, {
         retryable: true,
       });
@@ -111,7 +122,8 @@ export class AnyNode {
   async #connect(): Promise<ClusterLink> {
     try {
       const link = await connectCluster(this.#options);
-      this.#options = { ...this.#options, fleet: link.fleet.name }; // the database may get a second fleet
+      // Pin the name, because a second fleet may be added to the database.
+      this.#options = { ...this.#options, fleet: link.fleet.name };
       return link;
     } catch (error) {
       this.#link = null;
@@ -119,7 +131,10 @@ export class AnyNode {
     }
   }
 
-  /** The node of this home needs no NATS. */
+  /**
+   * Picks a live node at random. Without NATS, it prefers the node in the local state directory, which is reachable over a
+   * socket.
+   */
   async #choose(link: ClusterLink): Promise<string> {
     const up = (await link.nodes()).filter(({ state }) => state === 'up');
     this.hasFoundNode = up.length > 0;

@@ -1,23 +1,26 @@
-/** Renews a node's lease, and gives it up on the node's own clock before the database can consider it expired. */
+/**
+ * Renews the lease that keeps a node in its cluster and lets it own partitions. If renewals fail, the node gives the lease up by
+ * its own clock, before the database can consider it expired.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { type NodeEntry, readRoster, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings } from './types.ts';
 
 const INTERVAL_MS_MAX = 1000;
-/** The rest of the lease period is the margin for stopping work, and for clocks that run at different rates. */
+/** The fraction of the lease period that the node relies on. The rest is a margin for stopping work and for clock drift. */
 const USABLE = 0.8;
 
 export interface HeartbeatOptions {
-  /** A connection of its own, so that commits cannot hold up a renewal. */
+  /** A dedicated connection, so that commits cannot delay a renewal. */
   readonly database: Queryable;
   readonly fleet: FleetSettings;
   entry(): NodeEntry;
-  /** `wasCutOff`: the renewal before it failed or came too late. */
+  /** Called after each renewal. `wasCutOff` is true if the previous renewal failed or came too late. */
   onRenewed(roster: Roster, wasCutOff: boolean): void;
   onLost(why: string): void;
   onRegained(): void;
-  /** Another process has taken the node's name. No renewal follows. */
+  /** Called if another process has taken the node's name. Renewals then stop. */
   onReplaced(): void;
 }
 
@@ -25,7 +28,7 @@ export class Heartbeat {
   readonly #options: HeartbeatOptions;
   readonly #interval: NodeJS.Timeout;
   #expiry: NodeJS.Timeout | undefined;
-  /** On the clock of `performance.now()`. */
+  /** When the lease ends locally, as a `performance.now()` time. */
   #validUntil = 0;
   #state: 'new' | 'held' | 'lost' | 'stopped' = 'new';
   #failure: string | null = null;
@@ -41,7 +44,7 @@ export class Heartbeat {
     return performance.now() < this.#validUntil;
   }
 
-  /** Why the last renewal failed; null if it did not. */
+  /** The error message of the last renewal, or null if it succeeded. */
   get failure(): string | null {
     return this.#failure;
   }
@@ -54,7 +57,7 @@ export class Heartbeat {
     }));
   }
 
-  /** Resolves when no renewal is in flight. */
+  /** Stops renewing. Resolves when no renewal is in flight. */
   stop(): Promise<void> {
     this.#state = 'stopped';
     this.#validUntil = 0;
@@ -81,7 +84,7 @@ export class Heartbeat {
       void this.stop();
       return options.onReplaced();
     }
-    if (!this.hasLease) this.#lose(); // after a pause, this answer can come before the timer
+    if (!this.hasLease) this.#lose(); // after a process pause, this reply can arrive before the expiry timer fires
     if (performance.now() >= validUntil) return;
     const [wasLost, hadFailed] = [this.#state === 'lost', this.#failure !== null];
     [this.#state, this.#failure, this.#validUntil] = ['held', null, validUntil];

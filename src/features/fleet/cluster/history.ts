@@ -1,4 +1,7 @@
-/** A node's work on history, outside the commit path: it signs and witnesses ledgers, and indexes and prunes those that it holds. */
+/**
+ * A cluster node's background work on the partitions' ledgers and journals, outside the commit path. It signs checkpoints of the
+ * ledgers and witnesses (countersigns) them, and it indexes and prunes the history of the partitions that it owns.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
@@ -19,7 +22,9 @@ import type { ClusterNode, NodePlugin } from './types.ts';
 const CLOSING_MS = 5000;
 const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
 
-/** Start it before the partitions: it then closes after them, and signs their last entries. */
+/**
+ * Starts the background work. Call it before starting the partitions, so that it closes after them and signs their last entries.
+ */
 export async function startHistory(
   node: ClusterNode,
   retention: Retention | undefined,
@@ -42,7 +47,7 @@ export async function startHistory(
   const index = async (): Promise<void> => {
     for (const head of (await heads()).filter(isHeld)) {
       await indexHistory(head.database, head, { signal });
-      await applyPrunings(head.database, head, signal); // one that was interrupted
+      await applyPrunings(head.database, head, signal); // completes a pruning that was interrupted
     }
   };
   const searchable = new Map<string, number>();
@@ -73,7 +78,7 @@ export async function startHistory(
         await work();
         failure = '';
       } catch (error) {
-        const isOutage = error instanceof StoreError && error.code === 'busy'; // the node reports that itself
+        const isOutage = error instanceof StoreError && error.code === 'busy'; // the node reports database outages itself
         if (!signal.aborted && !isOutage && failure !== messageOf(error))
           node.report('warn', `${what} failed: ${messageOf(error)}`);
         failure = messageOf(error);
@@ -95,7 +100,7 @@ export async function startHistory(
     async close() {
       stop.abort();
       unserve();
-      // What cannot be signed now is signed by the next owner.
+      // Sign the ledgers of the closed partitions one last time. If that fails, their next owner signs them.
       const last = signing.then(() => witness(({ isOpen }) => !isOpen)).catch(() => {});
       await Promise.race([Promise.all([last, ...others]), sleep(CLOSING_MS, undefined, { ref: false })]);
     },

@@ -1,4 +1,7 @@
-/** Makes the hosts that this node has open follow the assignment: acquires free ones, and hands over those that belong elsewhere. */
+/**
+ * Keeps the hosts (partitions) that a cluster node has open in line with the computed assignment of hosts to nodes. It acquires
+ * the leases of free hosts, and hands over those that are assigned to another node. Each open host is a `Tenancy`.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
@@ -10,8 +13,11 @@ import { Leases, type Roster } from './roster.ts';
 import { type Ending, Tenancy, type TenancyOptions } from './tenancy.ts';
 import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
-const HANDOVER_MS = 25_000; // for running handlers, when a host moves to balance the load
-/** In lease periods: how long a node leaves a host alone that failed, that it could not open, and that then no other node took. */
+const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
+/**
+ * How long, in lease periods, a node waits before it tries a host again: after the host failed (`failed`), after the node could
+ * not open it (`refused`), and at most if no other node has taken it (`unowned`).
+ */
 const PAUSE = { failed: 1, refused: 60, unowned: 2 };
 
 export interface HolderOptions {
@@ -21,7 +27,7 @@ export interface HolderOptions {
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
   hasLease(): boolean;
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
-  /** A lease was released, or what this node accepts has changed. */
+  /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
   onChange(): void;
 }
 
@@ -67,7 +73,10 @@ export class Holder {
     return this.#isLeaving;
   }
 
-  /** For the node's row. */
+  /**
+   * The hosts that this node accepts, and its reasons for refusing the others. They are published in its row of the roster of
+   * nodes.
+   */
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
@@ -107,9 +116,13 @@ export class Holder {
     await Promise.all([...this.#tenancies.values()].map(({ tenancy }) => tenancy.opened));
   }
 
+  /**
+   * Acquires and releases hosts according to a fresh roster. `wasCutOff` is true if this node's previous lease renewal failed or
+   * was late.
+   */
   follow(roster: Roster, wasCutOff: boolean): void {
     const { node, fleet } = this.#options;
-    // After an outage of the database every lease has expired. The other nodes get the time to renew theirs.
+    // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
     if (wasCutOff) this.#patientUntil = performance.now() + fleet.leaseMs / 2;
     const plan = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
@@ -135,7 +148,10 @@ export class Holder {
     for (const { tenancy } of this.#tenancies.values()) tenancy.lose();
   }
 
-  /** Each host is released as soon as its own handlers have finished. Null closes them at once. Returns the handlers aborted. */
+  /**
+   * Releases every host as soon as its handlers have finished, or at once if `timeoutMs` is null. Returns the number of aborted
+   * handlers.
+   */
   async leave(timeoutMs: number | null): Promise<number> {
     this.#isLeaving = true;
     const all = [...this.#tenancies.values()];
@@ -150,7 +166,7 @@ export class Holder {
     const tenancy = new Tenancy(this.#hosts.get(host)!, this.#shared);
     const done = tenancy.ended.then(async (ending) => {
       this.#record(host, ending);
-      // A lease that was not given up on purpose is kept, so that the host is opened here again if no other node has taken it.
+      // A lease that was not given up on purpose is kept, so that this node reopens the host if no other node has taken it.
       if (ending.kind !== 'missed' && ending.kind !== 'lost') await this.#release(host);
       this.#tenancies.delete(host);
     });

@@ -1,4 +1,7 @@
-/** What a node keeps in its home: how it reaches the cluster, for the CLI, and its command socket. The file is private to its user. */
+/**
+ * The file that a cluster node keeps in its state directory (`home`). It tells the CLI how to reach the cluster, and locates the
+ * node's command socket. It can contain passwords, so only its owner may read it.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
@@ -19,18 +22,21 @@ export interface NodeRecord {
   readonly security?: SecurityOptions;
 }
 
-/** The name of the node's command socket follows from this path. */
+/** The path of a node's record. The path of its command socket is derived from it. */
 export function recordPath(home: string, fleet: string): string {
   return join(home, FOLDER, fleet, 'node.json');
 }
 
-/** The paths of all records, by fleet. */
+/** The paths of all node records in a state directory, sorted by fleet. */
 export function recordPaths(home: string): string[] {
   const fleets = existsSync(join(home, FOLDER)) ? readdirSync(join(home, FOLDER)).toSorted() : [];
   return fleets.map((fleet) => recordPath(home, fleet)).filter((path) => existsSync(path));
 }
 
-/** Null if this home was no node of the fleet. Without a name, it may have been a node of one fleet only. */
+/**
+ * Returns null if no node of the fleet has run in this directory. Without `fleet`, throws if the directory has nodes of several
+ * fleets.
+ */
 export function readRecord(home: string, fleet: string | undefined): NodeRecord | null {
   const paths = recordPaths(home).filter((path) => fleet === undefined || path === recordPath(home, fleet));
   const records = paths.flatMap(parsed);
@@ -52,7 +58,9 @@ export function writeRecord(home: string, record: NodeRecord): void {
   writeAtomicSync(path, JSON.stringify(record), { mode: 0o600, flush: true, temporary: `${path}.new` });
 }
 
-/** A record that cannot be read counts as none: the next start writes it again, and a parser's error would quote a password. */
+/**
+ * Reads one record. An unreadable record counts as missing: the next start rewrites it, and a parse error could quote a password.
+ */
 function parsed(path: string): NodeRecord[] {
   try {
     const record = JSON.parse(readFileSync(path, 'utf8')) as NodeRecord;

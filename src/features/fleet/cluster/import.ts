@@ -1,4 +1,7 @@
-/** Moves a stopped embedded fleet into PostgreSQL. It deletes nothing, and can be repeated after an interruption. */
+/**
+ * Implements `skein migrate`: copies a stopped embedded (SQLite) fleet into PostgreSQL, so that it can run as a cluster. It
+ * deletes nothing, and can be repeated after an interruption.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkArgument, SkeinError } from '../../../core/kernel/index.ts';
@@ -26,9 +29,9 @@ export interface ImportOptions {
 }
 
 export interface ImportedFleet {
-  /** Without credentials. */
+  /** The database's address, without credentials. */
   readonly database: string;
-  /** Null if an earlier call has copied it. */
+  /** What was copied, or null if an earlier call had already copied the store. */
   readonly copied: ImportedStore | null;
 }
 
@@ -49,7 +52,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
           `the fleet ${fleet} was moved to another database: run skein migrate ${fleet} --undo to use this copy again`,
         );
     }
-    // One partition keeps the order per key, the deduplication keys and the numbers of the outputs.
+    // Using a single partition preserves the order per key, the deduplication keys and the sequence numbers of the outputs.
     const settings = await settleFleet(database, fleet, { partitions: 1 });
     await importControl(database, home);
     markMoved(
@@ -69,7 +72,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
   }
 }
 
-/** Lets the embedded copy start again. False if it was not moved. */
+/** Lets the embedded copy start again. Returns false if the fleet was not migrated. */
 export function undoImport(home: string, fleet: string): boolean {
   const path = embeddedStore(home, fleet);
   if (!isMoved(path)) return false;
@@ -77,7 +80,7 @@ export function undoImport(home: string, fleet: string): boolean {
   return true;
 }
 
-/** Throws if the database holds another fleet of this name, or an older copy. */
+/** Whether the database already has this exact store. Throws if it has another fleet of this name, or an older copy. */
 async function isCopiedTo(database: Database, fleet: string, path: string): Promise<boolean> {
   const [head] = await fleetHeads(database, fleet);
   const settings = (await storedFleets(database)).find(({ name }) => name === fleet);

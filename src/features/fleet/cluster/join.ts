@@ -1,4 +1,7 @@
-/** Joins a cluster: connects to its servers, takes the home's socket, and enters the roster. */
+/**
+ * Makes this process a node of a cluster: connects to PostgreSQL and NATS, opens the command socket in the state directory, and
+ * adds the node to the roster, the database's table of nodes.
+ */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
@@ -25,12 +28,12 @@ const RENEWAL_MS_MIN = 2000;
 export interface JoinOptions extends ClusterOptions {
   readonly store: string;
   readonly fleet: string;
-  /** An absolute path. */
+  /** The absolute path of the node's state directory. */
   readonly home: string;
   /** The fields that the fleet's contracts list as `encrypted`. */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
-  /** The node cannot go on, and must be closed. */
+  /** Called if the node cannot continue and must be closed. */
   readonly onFailed?: (error: Error) => void;
 }
 
@@ -103,7 +106,9 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
   }
 }
 
-/** The socket also keeps a second node of the fleet out of this home. */
+/**
+ * Opens the node's command socket. The socket also acts as a lock against a second node of the fleet in the same state directory.
+ */
 async function serveHome(home: string, fleet: string, node: () => Node | null): Promise<ControlServer> {
   const path = recordPath(home, fleet);
   makeHome(home);
@@ -125,13 +130,16 @@ async function serveHome(home: string, fleet: string, node: () => Node | null): 
   }
 }
 
-/** Nodes on NATS servers that are not one cluster would each accept work that the others cannot deliver. */
+/**
+ * Throws unless at least one live peer answers over NATS. Nodes on unconnected NATS servers would each accept work that they
+ * cannot deliver to the others.
+ */
 async function checkReachable(node: Node, servers: string, since = performance.now()): Promise<void> {
   const peers = (): string[] =>
     node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
   const asked = peers();
   if (asked.length === 0) return;
-  // By then a node that has died or lost its connection is marked as such.
+  // Within two lease periods, the roster shows that a node has died or lost its connection.
   const timeoutMs = 2 * node.fleet.leaseMs;
   const answered = new AbortController();
   try {
@@ -139,7 +147,7 @@ async function checkReachable(node: Node, servers: string, since = performance.n
   } catch (error) {
     const silent = asked.findIndex((name) => peers().includes(name));
     if (silent === -1) return;
-    // A node that has just died or restarted is refused at once.
+    // A request to a node that has just died or restarted fails at once, so try again until the timeout.
     if (performance.now() - since < timeoutMs - ASK_AGAIN_MS)
       return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
     const why = messageOf((error as AggregateError).errors[silent]);

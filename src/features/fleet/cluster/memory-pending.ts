@@ -1,4 +1,7 @@
-/** Holds the request of a `ctx.learn` in PostgreSQL until the memory has it, so that any node can store it. */
+/**
+ * Stores the request of a handler's `ctx.learn` in PostgreSQL until it has been written to the fleet's memory, so that any node
+ * can complete it after a failover.
+ */
 import { randomUUID } from 'node:crypto';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
@@ -22,7 +25,7 @@ export class PendingRows implements RequestStore {
   readonly #giveUp: AbortSignal;
   readonly #partition: string;
 
-  /** Calls wait out an outage of the database until `giveUp` is aborted. */
+  /** Calls retry during a database outage until `giveUp` is aborted. */
   constructor(database: Database, fleet: string, cipher: Cipher | null, giveUp: AbortSignal, partition: string = fleet) {
     this.#partition = partition;
     [this.#database, this.#fleet, this.#cipher, this.#giveUp] = [database, fleet, cipher, giveUp];
@@ -55,20 +58,20 @@ export class PendingRows implements RequestStore {
     await this.#query('DELETE FROM skein.memory_pending WHERE fleet = $1 AND key = $2 AND version = $3', key, version);
   }
 
-  /** Of all partitions. */
+  /** Returns the texts of the pending requests of all partitions. */
   async unlearned(): Promise<Unlearned[]> {
     const rows = await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1');
     const place = `skein.memory_pending in PostgreSQL at ${this.#database.name}`;
     return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#open(key, request)).text })));
   }
 
-  /** Of all partitions. `user` is a hash. */
+  /** Deletes one user's pending requests in all partitions. `user` is the hash of the user's id. */
   async discardOf(user: string): Promise<void> {
     for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1'))
       if ((await this.#open(key, request)).user === user) await this.remove(key);
   }
 
-  /** Moves the requests that an embedded fleet left in `home` into the database. */
+  /** Moves the requests that an embedded fleet left in the state directory `home` into the database. */
   async adopt(home: string): Promise<void> {
     const files = new PendingLearns(home, this.#fleet);
     for (const file of await files.list()) {

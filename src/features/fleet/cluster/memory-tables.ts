@@ -1,4 +1,7 @@
-/** A fleet's memory in PostgreSQL: the signed operations of all replicas, and the requests of `ctx.learn` that are not stored yet. */
+/**
+ * Stores a clustered fleet's memory in PostgreSQL: the signed operations of all replicas, and the requests of `ctx.learn` that
+ * are still pending. The head row has the latest row version, and a claim maps a unique key to the memory that took it.
+ */
 import { randomUUID } from 'node:crypto';
 import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
 import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
@@ -22,7 +25,10 @@ const READ = `
   ) found ON true
   WHERE head.fleet = $1 ORDER BY found.version`;
 
-/** Run with the head locked, so that versions become visible in order. */
+/**
+ * Writes rows and claims, unless a row's version is not the expected one or a claim is taken. Run it with the head row locked, so
+ * that versions become visible in order.
+ */
 const WRITE = `
   WITH given AS (
     SELECT * FROM unnest($2::text[], $3::bigint[], $4::bytea[]) WITH ORDINALITY AS given (key, expected, bytes, place)

@@ -1,4 +1,7 @@
-/** A fleet's memory on a node: a local replica that PostgreSQL fills, and that writes to PostgreSQL before it acknowledges. */
+/**
+ * A fleet's memory on a cluster node: a local replica that syncs from PostgreSQL, and writes to PostgreSQL before it
+ * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
+ */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
@@ -17,17 +20,19 @@ import type { OwnRegion } from './regions/start.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
-  /** The fleet's memory, or that of the node's region. */
+  /** Opens the fleet's memory or, with `region`, that of the node's region. */
   open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
   ofPartition(name: string): PartitionMemory;
-  /** The fleet's, and that of the node's region. */
+  /** The fleet's replica, and that of the node's region if it has one. */
   readonly replicas: readonly UserMemory[];
 }
 
 type Replica = Omit<ClusterMemory, 'ofPartition' | 'replicas'> & UserMemory & { readonly pending: PendingRows };
 
-/** Resolves once the replicas have everything that the databases hold. `stopping` ends the waits for an unavailable database. */
+/**
+ * Resolves once the replicas have caught up with the databases. Aborting `stopping` ends the retries during a database outage.
+ */
 export async function startMemory(
   node: ClusterNode,
   definition: Pick<FleetDefinition, 'memoryOptions' | 'agents'>,
@@ -104,7 +109,7 @@ async function startReplica(
     search: (request, caller) =>
       despiteOutage(async () => {
         const ids = await replica.search(request, caller);
-        await opened.flushStore(); // the node that takes the handler over must find them
+        await opened.flushStore(); // a node that takes over the handler must be able to read these ids
         return ids;
       }, caller.signal),
     change: (id, revision, caller) => despiteOutage(() => replica.change(id, revision, caller), caller.signal),
@@ -112,7 +117,7 @@ async function startReplica(
   };
 }
 
-/** Copies the memory of the stopped embedded fleet in `home` into the database. Repeating it changes nothing. */
+/** Copies the memory of the stopped embedded fleet in the state directory `home` into the database. It is idempotent. */
 export async function importMemory(
   database: Database,
   fleet: FleetSettings,
@@ -150,7 +155,8 @@ async function replicaOf(parts: {
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
-  const name = region === undefined ? fleet.name : `${fleet.name}_${region}`; // no fleet's name has an underscore
+  // Cannot collide, because fleet names have no underscore.
+  const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
 }
 

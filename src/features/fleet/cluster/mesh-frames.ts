@@ -1,10 +1,16 @@
-/** Compresses the frames that list members, which are most of the traffic of a large mesh. */
+/**
+ * Compresses the frames that nodes exchange about the mesh (a fleet's coordinated agents). Only frames that list members are
+ * compressed; they are most of the traffic of a large mesh.
+ */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Frame } from '../../mesh/core/index.ts';
 
 const MEMBERS_MIN = 10;
 
-/** Only lists are compressed: a payload may be large enough to stall the node, and its compressed size would reveal its content. */
+/**
+ * Returns a base64 string for a frame with a long member list, and any other frame unchanged. A user's payload is never
+ * compressed: it may be large enough to stall the node, and its compressed size would leak its content.
+ */
 export function packFrame(frame: Frame): Frame | string {
   const { members } = (frame.message ?? {}) as { readonly members?: unknown };
   return Array.isArray(members) && members.length >= MEMBERS_MIN

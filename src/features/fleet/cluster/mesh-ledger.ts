@@ -1,4 +1,7 @@
-/** Appends the entries of the mesh's finished operations to the ledger of the fleet's first partition. */
+/**
+ * Records the finished mesh operations (coordinated actions and gathers) of a cluster in the ledger of the fleet's first
+ * partition.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Room, RoomInput } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
@@ -21,7 +24,7 @@ export async function appendToLedger(node: ClusterNode, idempotencyKey: string, 
   if (!answer.ok) throw new Error(answer.detail);
 }
 
-/** What a partition needs in order to answer `appendToLedger`. */
+/** The actor and the command that a partition needs in order to serve `appendToLedger`. */
 export const MESH_LEDGER: Pick<HostInternals, 'rooms' | 'commands'> = {
   rooms: [() => new EntryRoom()],
   commands: (say) => ({

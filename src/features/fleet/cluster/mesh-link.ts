@@ -1,4 +1,8 @@
-/** Connects a node's sector coordinator to the root of the mesh, and runs that root while this node has its lease. */
+/**
+ * Connects a cluster node to the mesh, which runs coordinated actions and gathers across a fleet's members. Each node runs a
+ * sector coordinator for its own members, and one elected node also runs the root, which coordinates the sectors. This file
+ * carries frames between them, and runs the root while this node has the root lease.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
@@ -16,8 +20,9 @@ import type { Labels } from './options.ts';
 import { isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
-const KEY_KEPT_MS = 24 * 3_600_000; // whatever the retention: a repeated idempotency key must not run again
-const CLOSING_MS = 1000; // for the last ledger entries, which otherwise wait for the next root
+// The minimum retention of an operation, so that a repeated idempotency key does not run again.
+const KEY_KEPT_MS = 24 * 3_600_000;
+const CLOSING_MS = 1000; // how long `close` waits for the last ledger entries; the next root writes any that remain
 const PRUNE_EVERY_MS = 600_000;
 
 type LinkHandlers = Parameters<MeshLink['start']>[0];
@@ -25,11 +30,11 @@ type LinkHandlers = Parameters<MeshLink['start']>[0];
 interface Post {
   readonly to: 'root' | 'sector';
   readonly frame: Frame | string;
-  /** Sent with pings. A node of an earlier release does not say it, and gets plain frames. */
+  /** Sent with pings to announce support for compressed frames. Nodes of earlier releases omit it, and get plain frames. */
   readonly unpacks?: true;
 }
 
-/** It does nothing, and stores nothing, until it is started. */
+/** The link does nothing, and stores nothing, until `start` is called. */
 export class ClusterMeshLink implements MeshLink {
   readonly node: string;
   readonly labels: Labels;
@@ -37,7 +42,7 @@ export class ClusterMeshLink implements MeshLink {
   readonly #clock: MeshClock;
   readonly #retention: Retention | undefined;
   readonly #closed = new AbortController();
-  /** The sessions that read compressed frames. */
+  /** The sessions of the nodes that accept compressed frames. */
   #unpacking = new Set<string>();
   readonly #elect = oneAtATime(
     () => this.#followLease(),
@@ -76,7 +81,10 @@ export class ClusterMeshLink implements MeshLink {
     return this.#started!.tables.store(id, records, null);
   }
 
-  /** It does not wait for the ledger, so that a quarantine works while the first partition has no node. */
+  /**
+   * Stores the sector's quarantines. It does not wait for the ledger entry, so that a quarantine works while the first partition
+   * has no node.
+   */
   async storeSector(record: SectorRecord, entry: Json): Promise<void> {
     const key = await this.#started!.tables.storeSector(this.node, record);
     appendToLedger(this.#node, `mesh-sector/${key}`, entry, this.#closed.signal).catch((error: unknown) =>
@@ -84,7 +92,7 @@ export class ClusterMeshLink implements MeshLink {
     );
   }
 
-  /** The next root continues the operations that are under way. */
+  /** Gives up the root lease, if this node has it. The next root continues the operations that are under way. */
   async close(): Promise<void> {
     if (this.#root !== null) await Promise.race([this.#record(), sleep(CLOSING_MS, undefined, { ref: false })]);
     this.#closed.abort();
@@ -92,7 +100,7 @@ export class ClusterMeshLink implements MeshLink {
     await this.#starting?.catch(() => {});
     if (this.#started === null || !this.hasLease()) return;
     await Promise.all([this.#elect(), this.#record()]);
-    await this.#started.tables.resign().catch(() => {}); // then it ends with the node's lease
+    await this.#started.tables.resign().catch(() => {}); // on failure, the root lease expires with the node's lease
     await this.#node.setSector(false);
   }
 
@@ -110,7 +118,8 @@ export class ClusterMeshLink implements MeshLink {
     node.serve({ 'mesh-sector': async () => (await node.renew(), await this.#elect(), { ok: true }) });
     await node.setSector(true);
     await this.#elect();
-    // From its answer on, the root's operations wait for this node's members. A root that is slower finds them in the roster.
+    // Notify the root. Once it has answered, its operations wait for this node's members. If it does not answer in time, it finds
+    // this node in the roster later.
     const root = this.#sectors().find(({ session }) => session === this.#lease?.session);
     const patience = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
     if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, patience).catch(() => {});
@@ -137,7 +146,8 @@ export class ClusterMeshLink implements MeshLink {
   }
 
   async #claim(tables: MeshTables): Promise<void> {
-    const { RunningRoot } = await import('./mesh-root.ts'); // a fleet that does not use the mesh never loads it
+    // Imported lazily, so that a fleet that does not use the mesh never loads it.
+    const { RunningRoot } = await import('./mesh-root.ts');
     const term = await tables.claim();
     if (term === null) return;
     const unfinished = await tables.unfinished();
@@ -164,7 +174,7 @@ export class ClusterMeshLink implements MeshLink {
     this.#node.post(session, { ...post, frame, ...(post.frame.ping !== undefined && { unpacks: true }) });
   }
 
-  /** A frame of a former root or of a dead node is dropped. If that is a mistake, its sender repeats it. */
+  /** Drops frames from a former root or a dead node. If this node's view is out of date, the sender retransmits the frame. */
   #receive({ to, frame: packed, unpacks }: Post, from: string): void {
     if (this.#closed.signal.aborted) return;
     if (unpacks === true) this.#unpacking.add(from);
@@ -197,22 +207,22 @@ export class ClusterMeshLink implements MeshLink {
     return this.#node.view.nodes.filter((node) => isLive(node) && node.isSector === true);
   }
 
-  /** The next renewal tries again. */
+  /** Logs a failure once. The work is retried after the next lease renewal. */
   #report(what: string, error: unknown): void {
-    const isOutage = error instanceof StoreError && error.retryable; // the node reports that itself
+    const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
     const detail = `${what} failed: ${messageOf(error)}`;
     if (!isOutage && !this.#closed.signal.aborted && detail !== this.#reported) this.#node.report('warn', detail);
     this.#reported = detail;
   }
 }
 
-/** A node that is stopping or has lost NATS is the root only if no other can be. */
+/** The nodes that may become the root. A node that is stopping or has lost NATS qualifies only if no other does. */
 function candidatesOf(sectors: readonly NodeInfo[]): readonly NodeInfo[] {
   const up = sectors.filter(({ state }) => state === 'up');
   return [up.filter(({ nats }) => nats !== 'down'), up].find(({ length }) => length > 0) ?? sectors;
 }
 
-/** The returned function resolves after a run of `task` that started after the call. */
+/** Serializes and coalesces runs of `task`. The returned function resolves after a run that started after the call. */
 function oneAtATime(task: () => Promise<void>, onError: (error: unknown) => void): () => Promise<void> {
   let running: Promise<void> = Promise.resolve();
   let next: Promise<void> | null = null;

@@ -1,4 +1,7 @@
-/** Runs the root of the mesh for one term: carries its frames and performs its writes. */
+/**
+ * Runs the root of the mesh, the coordinator of all nodes' members, for one term (one tenure of the root lease). It drives the
+ * `Root` state machine, sends its frames and performs its database writes.
+ */
 import { randomUUID } from 'node:crypto';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
@@ -13,7 +16,7 @@ export interface RootOptions {
   readonly clock: MeshClock;
   hasLease(): boolean;
   send(node: string, frame: Frame): void;
-  /** The result of an operation has been stored. */
+  /** Called when the result of an operation has been stored. */
   onFinished(): void;
 }
 
@@ -29,7 +32,7 @@ export class RunningRoot {
     this.#driver = new Driver(new Root({ incarnation: randomUUID() }), options.clock, (effect) => this.#perform(effect));
   }
 
-  /** Once the node has been without its lease, this stays false: another root may have worked meanwhile. */
+  /** Stays false once the node has lost its lease, even briefly, because another root may have run in the meantime. */
   get isRunning(): boolean {
     if (!this.#options.hasLease()) this.stop();
     return !this.#isStopped;

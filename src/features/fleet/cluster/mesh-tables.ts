@@ -1,4 +1,8 @@
-/** The mesh in PostgreSQL: the lease of its root, its operations and its quarantines. The tables are created on first use. */
+/**
+ * Stores a cluster's mesh in PostgreSQL: the lease of its root (the elected coordinator), its operations (coordinated actions and
+ * gathers), and the quarantines of each node's sector. An operation is stored in three parts: begin, decision and result. A local
+ * operation is run by one node without the root. The tables are created on first use.
+ */
 import { createHash } from 'node:crypto';
 import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
@@ -19,14 +23,16 @@ const STEPS = [
   CREATE INDEX mesh_operation_unrecorded ON skein.mesh_operation (fleet) WHERE NOT recorded`,
 ];
 
-// A component of its own, so that nodes of an earlier release can still open the tables above.
+// Migrated separately, so that nodes of an earlier release can still open the tables above.
 const SECTOR_STEPS = [
   `CREATE TABLE skein.mesh_sector (
     fleet text, node text, session text NOT NULL, revision integer NOT NULL, record text NOT NULL, PRIMARY KEY (fleet, node)
   )`,
 ];
 
-/** Neither a former process of the node nor a write that timed out can replace a later record. */
+/**
+ * Guarded by session and revision, so that neither a former process of the node nor a delayed write can replace a later record.
+ */
 const WRITE_SECTOR = `
   INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAlive('$3')}
   ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5 WHERE s.session <> $3 OR s.revision <= $4
@@ -37,7 +43,7 @@ const CLAIM = `
   ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAlive('r.session')}
   RETURNING term`;
 
-/** The lock makes the next root's claim wait for this write, so that root finds it. */
+/** `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it. */
 const WRITE = `
   INSERT INTO skein.mesh_operation AS o
   SELECT $1, $2, CASE WHEN $4::integer IS NULL THEN $3 END, $5, $6, $7, $8, CASE WHEN $8::text IS NOT NULL THEN now() END
@@ -50,7 +56,7 @@ type Row = Readonly<Record<(typeof PARTS)[number], string | null>>;
 
 export interface RootLease {
   readonly session: string;
-  /** Grows with each claim. */
+  /** Increases with each claim, and serves as a fencing token. */
   readonly term: number;
 }
 
@@ -71,13 +77,13 @@ export class MeshTables {
     return new MeshTables(node, await node.cipher());
   }
 
-  /** Like a partition's lease, it is valid while its node's is. */
+  /** Returns the current root's lease, or null if there is none. It is valid as long as its node's lease is. */
   async root(): Promise<RootLease | null> {
     const query = `SELECT session, term FROM skein.mesh_root r WHERE fleet = $1 AND ${isAlive('r.session')}`;
     return (await this.#database.query<RootLease>(query, [this.#fleet]))[0] ?? null;
   }
 
-  /** Starts a new term, which fences every earlier one. Null if another live node is the root. */
+  /** Starts a new term, which fences every earlier one. Returns null if another live node is the root. */
   async claim(): Promise<number | null> {
     return (await this.#database.query<RootLease>(CLAIM, [this.#fleet, this.#session]))[0]?.term ?? null;
   }
@@ -87,7 +93,7 @@ export class MeshTables {
     await this.#database.query(update, [this.#fleet, this.#session]);
   }
 
-  /** Writes the parts that the operation lacks, and returns all that it has. `term` is null for a local operation. */
+  /** Writes the parts that are not stored yet, and returns all stored parts. `term` is null for a local operation. */
   async store(id: string, records: OperationRecords, term: number | null): Promise<OperationRecords> {
     const parts = PARTS.map((part) => (records[part] === undefined ? null : this.#encode(records[part])));
     if (parts.every((part) => part === null)) {
@@ -106,7 +112,7 @@ export class MeshTables {
     return row === undefined ? null : ((await this.#decode(row.record)) as SectorRecord);
   }
 
-  /** Returns a key that is unique to this write. */
+  /** Stores a node's quarantines. Returns a key that is unique to this write. */
   async storeSector(node: string, record: SectorRecord): Promise<string> {
     const revision = ++this.#revision;
     const rows = await this.#database.query(WRITE_SECTOR, [this.#fleet, node, this.#session, revision, this.#encode(record)]);
@@ -114,12 +120,12 @@ export class MeshTables {
     return `${this.#session}/${revision}`;
   }
 
-  /** The operations without a result, except the local ones of live nodes. */
+  /** The ids of operations without a result, except the local operations of live nodes. */
   unfinished(): Promise<string[]> {
     return this.#ids(`finished_at IS NULL AND NOT ${isAlive('o.conductor')}`);
   }
 
-  /** Finished operations that the ledger does not have yet. */
+  /** The ids of finished operations that are not in the ledger yet. */
   unrecorded(): Promise<string[]> {
     return this.#ids('NOT recorded AND finished_at IS NOT NULL ORDER BY finished_at LIMIT 100');
   }
@@ -146,7 +152,7 @@ export class MeshTables {
     return records;
   }
 
-  /** A JSON object, or base 64 of its ciphertext. */
+  /** Encodes a value as JSON or, in an encrypted fleet, as the base64 of the encrypted JSON. */
   #encode(value: object): string {
     const json = JSON.stringify(value);
     return this.#cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;

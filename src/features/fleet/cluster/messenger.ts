@@ -1,4 +1,7 @@
-/** Carries requests and one-way messages between the processes of a cluster over NATS, sealed. */
+/**
+ * Carries requests and one-way messages (posts) between the processes of a cluster over NATS. Every message is sealed, that is,
+ * encrypted and authenticated. A process is addressed by its session id.
+ */
 import { randomUUID } from 'node:crypto';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { NatsPlace } from '../../../core/ports/index.ts';
@@ -9,11 +12,11 @@ import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';
 const [ANSWERED, REFUSED] = [0, 1]; // the first byte of an answer
 
 export class Messenger {
-  /** The servers, without credentials. */
+  /** The NATS servers' addresses, without credentials. */
   readonly name: string;
   readonly #requests: NatsRequests;
   readonly #seal: MessageSeal;
-  // Sealing and opening may wait for a new key. These chains keep one-way messages in order meanwhile.
+  // Encrypting and decrypting may wait for a new key. These promise chains keep one-way messages in order meanwhile.
   #posting: Promise<void> = Promise.resolve();
   #receiving: Promise<void> = Promise.resolve();
 
@@ -24,7 +27,7 @@ export class Messenger {
   }
 
   static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal): Promise<Messenger> {
-    // The third ping ends a connection that has gone silent, so that takes at most half a lease period.
+    // The client drops a silent connection at the third ping, so this interval detects a failure within half a lease period.
     const { connection, name } = await connectNats(place, undefined, fleet.leaseMs / 6);
     return new Messenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
   }
@@ -33,7 +36,7 @@ export class Messenger {
     return this.#requests.downMs;
   }
 
-  /** Why messages cannot pass at the moment; null if they can. */
+  /** Why NATS is unusable at the moment, or null if it works. */
   get problem(): string | null {
     const { refused, downMs } = this.#requests;
     if (refused !== null) return `NATS at ${this.name} must allow this user the subjects skein.cluster.> (${refused})`;
@@ -52,7 +55,10 @@ export class Messenger {
     });
   }
 
-  /** Null if the node is not connected, or once `signal` is aborted. Throws if either side refuses the other's message. */
+  /**
+   * Sends a request and returns the reply. Returns null if the node is not connected or `signal` is aborted. Throws if either
+   * side rejects the other's message.
+   */
   async send({ name, session }: NodeInfo, request: string, signal: AbortSignal): Promise<string | null> {
     const id = randomUUID();
     const sealed = await this.#seal.seal(Buffer.from(request), `request ${session} ${id}`);
@@ -63,7 +69,7 @@ export class Messenger {
     return textOf(await this.#seal.open(body, `answer ${session} ${id}`));
   }
 
-  /** `onMessage` must not throw. A message that the seal refuses is dropped. */
+  /** Subscribes to one-way messages. `onMessage` must not throw. A message that fails authentication is dropped. */
   receive(session: string, onMessage: (text: string, from: string) => void): void {
     this.#requests.receive(session, (sealed, from) => {
       this.#receiving = this.#receiving

@@ -1,4 +1,8 @@
-/** A node of a cluster: it keeps its lease, holds its share of the hosts, and answers requests for them and for itself. */
+/**
+ * A node of a cluster. It renews its lease, owns its share of the hosts (the fleet's partitions), and answers control requests
+ * for them and for itself. The roster is the table of nodes and host owners in PostgreSQL, and a session id identifies one
+ * process lifetime of a node.
+ */
 import { hostname } from 'node:os';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
@@ -29,7 +33,7 @@ export interface NodeParts {
   readonly cipher: StoreCipher | null;
   readonly spiffeId: string | null;
   readonly onEvent: (event: ClusterEvent) => void;
-  /** The node cannot go on. It has closed its hosts, and must be closed. */
+  /** Called if the node cannot continue. It has closed its hosts, and the caller must close it. */
   readonly onFailed: (error: Error) => void;
   /** Closes the connections and the socket. */
   readonly disconnect: () => Promise<void>;
@@ -52,11 +56,11 @@ export class Node implements ClusterNode {
   readonly #counts = { acquired: 0, 'lease-lost': 0 };
   #sector: Pick<NodeInfo, 'isSector'> = {};
   #announcing: Promise<unknown> | null = null;
-  /** The problems that were logged and have not passed. */
+  /** The current problems that have already been logged. */
   #warned: readonly string[] = [];
   #closing: Promise<void> | null = null;
 
-  /** The node is in the roster already. */
+  /** The node must already be in the roster. */
   constructor(parts: NodeParts, roster: Roster) {
     const { name, session, fleet, database, messenger } = parts;
     [this.name, this.session, this.home, this.labels] = [name, session, parts.home, parts.labels];
@@ -88,7 +92,7 @@ export class Node implements ClusterNode {
         this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
       },
       onRegained: () => {
-        database.dropOverdue(); // a lost partition cannot be opened again until its last commit has ended
+        database.dropOverdue(); // a lost partition cannot be reopened until its last commit has ended
         this.emit('lease-renewed', 'info', 'the node has renewed its lease');
       },
       onReplaced: () => {
@@ -140,7 +144,10 @@ export class Node implements ClusterNode {
     return this.hasLease && this.#holder.commandsOf(host) !== null;
   }
 
-  /** Throws what a host's `open` threw if there is no other node that could hold it. */
+  /**
+   * Offers to own these hosts, and opens those that are assigned to this node. If one cannot be opened and there is no other
+   * node, throws its error.
+   */
   async hold(hosts: readonly LeasedHost[]): Promise<void> {
     await this.#holder.add(hosts);
     await this.announce();
@@ -154,14 +161,14 @@ export class Node implements ClusterNode {
     return this.#heartbeat.renew();
   }
 
-  /** Publishes this node's row, and has the others read it now instead of at their next renewal. */
+  /** Publishes this node's row in the roster, and asks the other nodes to read it now instead of at their next renewal. */
   announce(): Promise<unknown> {
     return (this.#announcing = this.renew().then(() => {
       for (const { name } of this.#others()) this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
     }));
   }
 
-  /** Says in the roster whether this node runs a sector coordinator of the mesh. */
+  /** Publishes whether this node runs a sector coordinator, the part of the mesh that manages the node's members. */
   setSector(isSector: boolean): Promise<unknown> {
     this.#sector = isSector ? { isSector } : {};
     return this.announce();
@@ -172,7 +179,7 @@ export class Node implements ClusterNode {
     this.#parts.messenger?.post(session, this.session, JSON.stringify(message));
   }
 
-  /** `from` is the sender's session. */
+  /** Subscribes to the messages that other nodes send with `post`. `from` is the sender's session. */
   receivePosts(onPost: (message: unknown, from: string) => void): void {
     this.#parts.messenger?.receive(this.session, (text, from) => onPost(JSON.parse(text), from));
   }
@@ -244,7 +251,10 @@ export class Node implements ClusterNode {
     return run([...this.#served].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
   }
 
-  /** Hands its hosts to the other nodes, each as soon as its running handlers have finished. Returns the handlers aborted. */
+  /**
+   * Hands the node's hosts to the other nodes, each as soon as its running handlers have finished. Returns the number of aborted
+   * handlers.
+   */
   drain(timeoutMs: number | null): Promise<number> {
     const leaving = this.#holder.leave(timeoutMs);
     void this.announce();
@@ -256,14 +266,17 @@ export class Node implements ClusterNode {
       await this.drain(null);
       await this.#announcing;
       await this.#heartbeat.stop();
-      // If that fails, the lease expires.
+      // If removing the row fails, the lease expires by itself.
       await removeNode(this.#parts.heartbeatDatabase, this.fleet.name, this.session).catch(() => {});
       this.#asker.close();
       await this.#parts.disconnect();
     })());
   }
 
-  /** Null sends the caller to the next owner. */
+  /**
+   * Runs a command of a host. Returns null if this node does not own the host or lost it meanwhile, so that the caller retries
+   * with the next owner.
+   */
   async #answerFor(host: string, request: ControlRequest): Promise<ControlAnswer | null> {
     if (!this.holds(host)) return null;
     const commands = this.#holder.commandsOf(host)!;
@@ -295,7 +308,7 @@ export class Node implements ClusterNode {
   }
 }
 
-/** The row of a node that holds nothing yet. */
+/** The roster row of a node that offers no hosts yet. */
 export function entryOf(
   parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger' | 'spiffeId'>,
 ): NodeEntry {
@@ -327,7 +340,7 @@ async function run(commands: HostCommands, request: ControlRequest): Promise<Con
   }
 }
 
-/** Without its figures, which change from one renewal to the next. */
+/** Strips the numbers from a problem's description, since they change from one renewal to the next. */
 function kindOf(problem: string): string {
   return problem.replaceAll(/\d+/g, '');
 }

@@ -1,4 +1,7 @@
-/** A fleet as a node of a cluster: joins, and starts the plug-ins and the partitions. */
+/**
+ * The `FleetBackend` for a node of a cluster. It joins the cluster, and starts the node's services (regions, history, control
+ * plane, memory, backlog) and its partitions. Services are closed in reverse order.
+ */
 import { dirname } from 'node:path';
 import { exposition } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
@@ -75,13 +78,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
           stopping: stopping.signal,
           isResponsible,
         });
-      const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)]; // the file is from before the fleet moved to the cluster
+      // The file is from before the fleet was migrated to the cluster.
+      const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
       const users = plug(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
-      // The policy log may be from before the fleet was encrypted.
+      // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
       if ((await node.cipher()) !== null)
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
       await node.hold(hosts.map(control.govern).map(regions.place));

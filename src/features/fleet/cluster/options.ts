@@ -34,7 +34,7 @@ export interface ClusterOptions {
 
 /** Something that happened to a node of a cluster. */
 export interface ClusterEvent {
-  /** Tells it from the other events of a fleet. */
+  /** Distinguishes it from the other events of a fleet. */
   readonly kind: 'cluster';
   /** What happened. `notice` is anything else that is worth a log line. */
   readonly change: 'joined' | 'acquired' | 'released' | 'refused' | 'unplaced' | 'lease-lost' | 'lease-renewed' | 'notice';
@@ -49,10 +49,11 @@ export interface ClusterEvent {
 }
 
 const WORD = /^[A-Za-z0-9][\w./-]{0,127}$/;
-// These rules see passwords, so a value of the right type always passes; the code that parses it does not quote it.
+// Validation rules for the options. A rule's error would quote the value, so a URL, which may contain a password, is checked only
+// for its type here.
 export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   store: is.string,
-  // Whether it is an object of URLs is checked without quoting it, by `checkRegionUrls`.
+  // `checkRegionUrls` validates this instead, without quoting it.
   regionStores: is.rule('an object', () => true),
   nats: is.rule(
     'a NATS URL, or an object with `servers`',
@@ -72,7 +73,7 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   security: is.object,
 };
 
-/** Quotes nothing, because a misplaced URL holds a password. */
+/** Validates `regionStores`. The error does not quote the value, because a misplaced URL may contain a password. */
 export function checkRegionUrls(urls: unknown): void {
   const isPlain =
     typeof urls === 'object' && urls !== null && [Object.prototype, null].includes(Object.getPrototypeOf(urls) as object);

@@ -1,4 +1,7 @@
-/** Whether a node takes work. It reads nothing from other nodes, so that their failure does not take this one out of service. */
+/**
+ * Computes the readiness of a cluster node, for health checks. It asks no other node, so that their failure does not take this
+ * one out of service.
+ */
 import type { Alert } from '../../../core/governance/index.ts';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { Readiness } from '../health.ts';

@@ -1,22 +1,26 @@
-/** Reads and writes a fleet's roster and leases. Every time in them is the database's, so no node's clock decides anything. */
+/**
+ * Reads and writes the roster of a clustered fleet: its table of nodes, and the leases that say which node owns which host
+ * (partition). A session id identifies one process lifetime of a node. All times come from the database's clock, so expiry never
+ * depends on a node's.
+ */
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
 const DEAD_KEPT = "interval '1 hour'";
 
-/** What a node says of itself. */
+/** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
 
 export interface Roster extends ClusterView {
-  /** The session in each lease that was not released, also if it has expired. */
+  /** By host, the session that has its lease. Expired leases are included, released ones are not. */
   readonly sessions: ReadonlyMap<string, string>;
-  /** `performance.now()` before it was read. */
+  /** The `performance.now()` just before the roster was read. */
   readonly askedAt: number;
-  /** By how much this machine's clock is at least ahead of the database's; negative if it is behind. */
+  /** A lower bound on how far this machine's clock is ahead of the database's. Negative if it is behind. */
   readonly skewMs: number;
 }
 
-/** How the previous holder left a host. */
+/** The state in which the previous owner left a host. */
 export type Inheritance = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
 interface RosterRow {
@@ -56,7 +60,7 @@ export function isLive({ state }: NodeInfo): boolean {
   return state !== 'dead';
 }
 
-/** Enters the node or renews its lease. False if another live node has its name. */
+/** Adds the node or renews its lease. Returns false if another live node has its name. */
 export async function writeNode(
   database: Queryable,
   fleet: FleetSettings,
@@ -72,7 +76,7 @@ export async function writeNode(
   return written.length === 1;
 }
 
-/** That also ends its leases. */
+/** Removes a node from the roster, which also ends its leases. */
 export async function removeNode(database: Queryable, fleet: string, session: string): Promise<void> {
   await database.query('DELETE FROM skein.cluster_node WHERE fleet = $1 AND session = $2', [fleet, session]);
 }
@@ -81,7 +85,7 @@ export async function forgetDeadNodes(database: Queryable, fleet: string): Promi
   await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_KEPT}`, [fleet]);
 }
 
-/** The leases of one session. */
+/** The host leases of one session. */
 export class Leases {
   readonly #database: Queryable;
   readonly #key: readonly [fleet: string, session: string];
@@ -96,7 +100,7 @@ export class Leases {
     await this.#database.query(insert, [this.#key[0], hosts.toSorted()]);
   }
 
-  /** Null if another live node has it. */
+  /** Takes the lease of a host. Returns null if another live node has it. */
   async acquire(host: string): Promise<Inheritance | null> {
     const [row] = await this.#database.query<Inheritance>(
       `WITH old AS (SELECT * FROM skein.cluster_lease WHERE fleet = $1 AND host = $3 FOR UPDATE)
@@ -108,7 +112,10 @@ export class Leases {
     return row ?? null;
   }
 
-  /** In a transaction, it keeps other nodes from acquiring the lease until that ends. */
+  /**
+   * Whether this session has the lease. Inside a transaction, it also keeps other nodes from acquiring the lease until the
+   * transaction ends.
+   */
   async isHeld(transaction: Queryable, host: string): Promise<boolean> {
     const held = `SELECT 1 FROM skein.cluster_lease WHERE fleet = $1 AND session = $2 AND host = $3 AND ${isAlive('$2')} FOR SHARE`;
     return (await transaction.query(held, [...this.#key, host])).length === 1;

@@ -1,4 +1,8 @@
-/** The control plane on a node: it mirrors halts and policy into the node's home, keeps the halt lease, and shares the budgets. */
+/**
+ * Runs the control plane on a cluster node: it mirrors the cluster's halts and policy into the node's state directory, renews the
+ * halt lease, and enforces fleet-wide budgets. The halt lease is the time until which the node's copy of the halts counts as
+ * current. Without it, the node starts no work.
+ */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rmSync } from 'node:fs';
@@ -31,15 +35,20 @@ const START_MS = 30_000;
 type Health = Pick<RunningFleet, 'metrics' | 'readiness'>;
 
 export interface NodeControl extends NodePlugin {
-  /** Lets `skein status` and `skein metrics` ask for these. Returns its argument. */
+  /** Serves the node's metrics and readiness to `skein status` and `skein metrics`. Returns its argument. */
   readonly expose: (health: Health) => Health;
-  /** The `budgets` of a partition that is being opened. */
+  /** Creates the fleet-wide budget view for a partition that is being opened. */
   readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets & Pick<NodeBudgets, 'confirm'>;
-  /** The same host, with a policy gate that can read large payloads and knows the cluster's operators. */
+  /**
+   * Wraps a partition so that its policy gate can read large payloads, and approvals are checked against the cluster's operators.
+   */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
 
-/** Resolves once the home has the cluster's halts and policy, so call it before any host is opened. */
+/**
+ * Starts the control plane. Resolves once the state directory has the cluster's halts and policy, so call it before any partition
+ * is opened.
+ */
 export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const { database, heartbeatDatabase, home, fleet } = node;
   await migrateControl(database);
@@ -56,7 +65,8 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
     if (revision !== policy) await mirrorPolicy(database, new PolicyFiles(home));
     policy = revision;
-    // Longer than the node uses its own lease. In an outage the partitions therefore close before anything in them is refused.
+    // The halt lease outlasts the usable part of the node's own lease. In a database outage the partitions therefore close before
+    // the gate starts to deny their messages.
     lease.until = askedAt + fleet.leaseMs;
   };
   try {
@@ -74,7 +84,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       await renew();
       failure = null;
     } catch (error) {
-      const isOutage = error instanceof StoreError && error.retryable; // the node reports that itself
+      const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
       if (!isOutage && failure !== messageOf(error))
         node.report('error', `the halt lease cannot be renewed: ${messageOf(error)}`);
       failure = messageOf(error);
@@ -102,17 +112,19 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     budgets: budgets.of,
     govern(host) {
       const directory = join(home, 'hosts', hostId('flow', host.name), BLOB_CACHE);
-      rmSync(directory, { recursive: true, force: true }); // after a crash, the partition may never return to this node
+      // Left over from a crash; the partition may never return to this node to clear it.
+      rmSync(directory, { recursive: true, force: true });
       return {
         ...host,
         async open(held) {
-          // After an outage the node's own lease may return first. A gated message that was refused now would be a dead letter.
+          // After an outage the node's own lease may be renewed before the halt lease. Opening now would turn the messages that
+          // the gate denies into dead letters.
           if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
           const backend = withBlobCache(held.backend, directory, held.lost);
           const serve = (commands: HostCommands): (() => void) =>
             held.backend.serve!({
               ...commands,
-              // A decision counts by the operators of now, not by those of the last renewal.
+              // Check the decision against the current operators, not those of the last renewal.
               approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
             });
           return host.open({ ...held, backend: { ...backend, serve } });
@@ -130,7 +142,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   };
 }
 
-/** Reads the accounts only once a partition has asked about a budget. */
+/** Polls the budget accounts of all partitions. Polling starts only once a partition has asked about a budget. */
 function shareBudgets(
   node: ClusterNode,
   stopping: AbortSignal,
@@ -140,7 +152,7 @@ function shareBudgets(
   let exhausted: readonly string[] = [];
   const { ended } = repeat(READ_MS, stopping, async () => {
     const readAt = performance.now();
-    // After a failure the last reading ages, which pauses the agents.
+    // A failed read leaves the last reading to grow stale, which pauses the agents that have a budget.
     const accounts = isNeeded ? await readAccounts(node).catch(() => null) : null;
     if (accounts === null) return;
     budgets.learn(accounts, readAt, node.view.nodes.filter(isLive).length);
@@ -166,7 +178,7 @@ function shareBudgets(
   };
 }
 
-/** Runs `step` again and again, with a pause before each run that `wake` cuts short. */
+/** Runs `step` in a loop until `stopping` is aborted, with a pause before each run. `wake` ends the current pause early. */
 function repeat(
   pauseMs: number,
   stopping: AbortSignal,

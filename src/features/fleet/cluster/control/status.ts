@@ -1,4 +1,4 @@
-/** The state of a clustered fleet as its database has it, and what its nodes say about themselves. */
+/** Reads the status of a clustered fleet from its database, and asks its nodes for their health and metrics. */
 import { basename } from 'node:path';
 import { haltedState } from '../../../../core/protocol/halt-levels.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../core/contracts/host.ts';
@@ -25,20 +25,22 @@ const ANSWER_MS = 3000;
 
 export interface PartitionRow {
   readonly name: string;
-  /** Null while no node holds it. */
+  /** The node that owns the partition, or null if none does. */
   readonly node: string | null;
-  /** Both are null if the database of its region was not read. */
+  /**
+   * The number of unfinished messages. This and `deadLetters` are null if the database of the partition's region was not read.
+   */
   readonly open: number | null;
   readonly deadLetters: number | null;
 }
 
 export interface ClusterStatus {
-  /** All partitions together. `nodes` are the live ones. */
+  /** The status of all partitions combined. `nodes` lists the live nodes. */
   readonly flow: FlowReading & { readonly nodes: readonly string[] };
   readonly nodes: readonly NodeInfo[];
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
-  /** The counts in `flow` leave these out; its budgets do not. */
+  /** The regions whose databases were not read. The counts in `flow` exclude them, but its budgets include them. */
   readonly unreached: readonly UnreachedRegion[];
 }
 
@@ -56,7 +58,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   ]);
   const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
   const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
-  // A stored account may be of a window that has ended since.
+  // Totals one budget over all partitions, as of now, because a stored account may belong to a window that has since ended.
   const budgetOf = (who: string): BudgetStatus | null => {
     const own = [...(accounts.get(who)?.values() ?? [])];
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
@@ -90,7 +92,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   return { flow, nodes, partitions, halts, unreached };
 }
 
-/** The partitions that were ever opened, and the names of their agents. */
+/** Returns the partitions that were ever opened, and the names of their agents. */
 export async function readOutlines(link: ClusterClient): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
   const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
   const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
@@ -102,7 +104,7 @@ export interface NodeReply {
   readonly answer: ControlAnswer;
 }
 
-/** The answer of each node, or why there is none. */
+/** Sends a request to every node. A node that does not answer gets a failed reply with the reason. */
 export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'health' | 'metrics'): Promise<NodeReply[]> {
   const ask = (node: NodeInfo): Promise<ControlAnswer> =>
     link.ask({ node: node.name }, { verb }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {
@@ -113,7 +115,7 @@ export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'h
   return Promise.all(nodes.map(async (node) => ({ node, answer: isLive(node) ? await ask(node) : expired })));
 }
 
-/** `halts` come most severe first. */
+/** Summarizes the halts that apply to the whole fleet or to a part of it. `halts` must be sorted with the most severe first. */
 function haltOf(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
   const whole = ['global', 'host/flow', `host/flow/${fleet}`, `agent/${fleet}`];
   const parts = new Set(agents.flatMap(({ name }) => [`agent/${name}`, `agent/${fleet}:${name}`]));

@@ -1,4 +1,7 @@
-/** Reads what the partitions of a fleet have committed. It asks no node, so it also works while the fleet is stopped. */
+/**
+ * Reads what the partitions of a clustered fleet have committed, straight from PostgreSQL. It needs no node, so it also works
+ * while the fleet is stopped.
+ */
 import type { Json } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import { decisionsAmong, type RecordedDecision } from '../../../../platform/host-decisions.ts';
@@ -17,7 +20,7 @@ export interface StoredPartition {
   /** `<fleet>` or `<fleet>/<number>` */
   readonly name: string;
   readonly database: Database;
-  /** The id of its row. */
+  /** The id of the partition's row in `skein.host`. */
   readonly id: number;
   /** The time of its last commit. */
   readonly asOf: number;
@@ -25,8 +28,8 @@ export interface StoredPartition {
 }
 
 /**
- * The partitions that were ever opened, in order, with their records in some tables of one actor, as of one moment in each database.
- * Those of a region that is not reached are left out: see `unreadRegions`.
+ * Returns, in order, every partition that was ever opened, with the records that one actor has in the given tables. Each database
+ * is read in one consistent snapshot. Partitions in an unreachable region are left out; see `unreadRegions`.
  */
 export async function readPartitions(
   link: Link,
@@ -48,7 +51,7 @@ export async function readPartitions(
   const rows = (await Promise.all(databases.map(read))).flatMap((own, i) =>
     own.map((row) => Object.assign(row, { database: databases[i]! })),
   );
-  const cipher = await link.cipher(); // after the rows, so that it has their keys
+  const cipher = await link.cipher(); // loaded after the rows, so that it has every key that they use
   const byHost = Map.groupBy(rows, ({ host }) => host);
   return names.flatMap((name) => {
     const own = byHost.get(hostId('flow', name));
@@ -65,7 +68,10 @@ export async function unreadRegions(link: Link): Promise<string[]> {
   return (await link.stores()).unreached.map(({ problem }) => problem);
 }
 
-/** The budget accounts of all regions, by agent or `WHOLE` and then by partition. It needs only the main database. */
+/**
+ * Returns the budget accounts of all regions, by budget (an agent's name, or `WHOLE` for the fleet) and then by partition. It
+ * needs only the main database.
+ */
 export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<string, Map<string, Account>>> {
   const rows = await readStoredAccounts(link.database, link.fleet.name);
   const cipher = await link.cipher();
@@ -76,7 +82,9 @@ export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<stri
   return all;
 }
 
-/** The decisions among `count` ledger entries of a partition, and the length of its ledger. */
+/**
+ * Returns the policy decisions among `count` ledger entries of a partition, starting at `index`, and the length of its ledger.
+ */
 export async function readStoredDecisions(
   link: Link,
   { id, database }: StoredPartition,
@@ -93,7 +101,7 @@ export async function readStoredDecisions(
   return { length: Number(row!.length), decisions: decisionsAmong(entries) };
 }
 
-/** Does not wait out an outage. */
+/** Gives access to a partition's large payloads. A read fails at once during a database outage. */
 export async function storedBlobs(link: Link, { database }: StoredPartition): Promise<Pick<Blobs, 'get'>> {
   return postgresBlobs(database, link.fleet.name, AbortSignal.abort(), await link.cipher());
 }

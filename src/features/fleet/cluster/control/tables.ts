@@ -1,7 +1,10 @@
-/** The tables of the control plane. Halts, operators and policy belong to the database, so they cover every fleet in it. */
+/**
+ * The PostgreSQL schema of a cluster's control plane. Halts, operators and policy are stored per database, so they apply to every
+ * fleet in it.
+ */
 import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
 
-// Signed documents are text: `jsonb` would refuse U+0000 in a reason.
+// Signed documents are stored as text, because `jsonb` would reject U+0000 in a halt's reason.
 const STEPS = [
   `CREATE TABLE skein.control (one boolean PRIMARY KEY DEFAULT true CHECK (one), id text NOT NULL);
   INSERT INTO skein.control (id) VALUES (encode(sha256((random()::text || clock_timestamp()::text)::bytea), 'hex'));

@@ -1,7 +1,10 @@
-/** The memory of an agent whose region has a database: it learns into the region's memory, and recalls from the fleet's too. */
+/**
+ * The memory of an agent that is placed in a region with its own database. The agent learns into the region's memory, and recalls
+ * from both the region's and the fleet's.
+ */
 import type { RecallStore } from '../../recall.ts';
 
-const RECALL_LIMIT = 20; // the default of a recall
+const RECALL_LIMIT = 20; // the default `limit` of a recall
 
 export function regionalMemory(own: RecallStore, fleet: RecallStore): RecallStore {
   return {

@@ -1,6 +1,7 @@
 /**
- * What the main database knows of a region's partitions: the number of the last commit, which shows that the region's database has
- * gone back in time, and the budget accounts, which the nodes of all regions add up.
+ * Copies the progress of partitions that are stored in a region's own database to the fleet's main database. The number of the
+ * last commit reveals if the region's database was rolled back. The budget accounts let the nodes of all regions enforce
+ * fleet-wide budgets.
  */
 import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
@@ -14,7 +15,7 @@ const OWN = `
     WHERE r.host = h.id AND room = '${FLOW_ROOM}' AND "table" = '${BUDGET_TABLE}'
   ) AS accounts FROM skein.host h WHERE ${OF_FLEET}`;
 
-// Every node of the region copies, so an older reading may arrive later.
+// Keeps only the newest values. Every node of the region copies, so an older reading may arrive later.
 const COPY = `
   INSERT INTO skein.cluster_progress AS p
   SELECT $1, * FROM jsonb_to_recordset($2) AS given (name text, incarnation bigint, sequence bigint, accounts jsonb) ORDER BY name
@@ -31,7 +32,7 @@ export function progressCopier(own: Queryable, main: Queryable, fleet: string): 
   };
 }
 
-/** Of the partitions of all regions: the stored text of each account, by agent. */
+/** Returns, for the partitions of all regions, the stored (possibly encrypted) text of each budget account, by agent. */
 export function readStoredAccounts(
   main: Queryable,
   fleet: string,

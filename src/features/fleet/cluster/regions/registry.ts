@@ -1,6 +1,6 @@
 /**
- * Binds a region to its database, once. The main database records a random id and the region's database holds the same id, so a
- * database is recognised under any URL, and no other is taken for it.
+ * Binds a region of a clustered fleet to its database, permanently. The main database and the region's database store the same
+ * random id, so the right database is recognised under any URL, and no other is mistaken for it.
  */
 import { randomUUID } from 'node:crypto';
 import { StoreError } from '../../../../core/ports/index.ts';
@@ -14,9 +14,9 @@ const STEPS = [
 
 export interface Region {
   readonly name: string;
-  /** Null if its partitions are in the main database. */
+  /** The id of the region's database, or null if its partitions are in the main database. */
   readonly id: string | null;
-  /** Where its database was first found, without credentials. */
+  /** The address at which its database was first used, without credentials. */
   readonly database: string | null;
 }
 
@@ -30,7 +30,10 @@ export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
   return main.query('SELECT region AS name, id, database FROM skein.cluster_region WHERE fleet = $1 ORDER BY region', [fleet]);
 }
 
-/** Records where a new region is stored: in `own`, or without it in the main database. Throws if it is stored elsewhere. */
+/**
+ * Records where a new region is stored: in `own`, or in the main database if that is null. Throws if the region is already stored
+ * elsewhere.
+ */
 export async function settleRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
   const find = async (): Promise<Region | undefined> => (await readRegions(main, fleet.name)).find((one) => one.name === name);
   if ((await find()) === undefined) {
@@ -48,7 +51,7 @@ export function missingUrl({ name, database }: Region): string {
   return `has no URL for its database (${database}): pass --region-store ${name}=URL, or set SKEIN_REGION_STORES`;
 }
 
-/** Throws unless `within` is the database of the region. `server` is its name. */
+/** Throws unless `within` is the database of the region. `server` is that database's address, for the error message. */
 export async function checkRegion(within: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
   const { name, id, database } = region;
   if (id === null)
@@ -62,6 +65,7 @@ export async function checkRegion(within: Queryable, server: string, fleet: Flee
   );
 }
 
+/** Marks a database as belonging to the region, and returns its id. */
 async function mark(own: Database, fleet: FleetSettings, name: string): Promise<string> {
   const refused = (why: string): Error =>
     failed(`PostgreSQL at ${own.name} cannot be the database of the region ${name}: ${why}; use a database of its own`);

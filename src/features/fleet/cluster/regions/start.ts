@@ -1,4 +1,7 @@
-/** The regions on a node: it checks their databases, and keeps the partitions of its own region in that region's database. */
+/**
+ * Sets up data residency on a cluster node. It verifies the regions' databases, and stores the partitions of the node's own
+ * region (its `region` label) in that region's database.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
 import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
@@ -14,7 +17,7 @@ import { checkProgress, progressCopier } from './progress.ts';
 import { checkRegion, readRegions, type Region, settleRegion } from './registry.ts';
 import { RegionStores } from './stores.ts';
 
-/** The region of a node, if that has a database of its own. */
+/** A node's region, if the region has its own database. */
 export interface OwnRegion {
   readonly name: string;
   readonly database: Database;
@@ -23,11 +26,14 @@ export interface OwnRegion {
 export interface NodeRegions extends NodePlugin {
   readonly own: OwnRegion | null;
   readonly stores: () => Promise<FleetStores>;
-  /** The same host, stored in the database of its region. */
+  /** Wraps a partition so that it is stored in its region's database. */
   readonly place: (host: LeasedHost) => LeasedHost;
 }
 
-/** Throws if the database of the node's region, or of another that it has a URL for, is missing or is not the one in use. */
+/**
+ * Throws if the database of the node's region, or of another region that it has a URL for, is missing or is not the registered
+ * one.
+ */
 export async function startRegions(
   node: ClusterNode,
   { agents }: Pick<FleetDefinition, 'agents'>,
@@ -99,7 +105,10 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
   };
 }
 
-/** Returns the function that stops it, after a last copy. */
+/**
+ * Periodically copies the region's commit numbers and budget accounts to the main database. Returns a function that stops after
+ * one last copy.
+ */
 function copyProgress(node: ClusterNode, region: string, database: Database): () => Promise<void> {
   const copy = progressCopier(database, node.database, node.fleet.name);
   const stop = new AbortController();

@@ -1,4 +1,7 @@
-/** The databases of a fleet as one process reaches them: the main one, and those of the regions that it has a URL for. */
+/**
+ * One process's connections to the databases of a clustered fleet: the main database, and those of the regions that the process
+ * has a URL for.
+ */
 import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
 import type { Database, FleetStores, UnreachedRegion } from '../../../../runtime/postgres/index.ts';
 import type { RegionUrls } from '../options.ts';
@@ -16,7 +19,7 @@ export class RegionStores {
     [this.#main, this.#fleet, this.#urls, this.#open] = [main, fleet, new Map(Object.entries(urls ?? {})), open];
   }
 
-  /** Null without a URL. It does not check that the database is the right one. */
+  /** Connects to a region's database, or returns null if it has no URL. It does not check that the database is the right one. */
   connect(region: string): Promise<Database> | null {
     const url = this.#urls.get(region);
     if (url === undefined) return null;
@@ -30,7 +33,7 @@ export class RegionStores {
     return opening;
   }
 
-  /** Rejects only if the main database fails. */
+  /** Returns the reachable databases and the unreachable regions. Rejects only if the main database fails. */
   async read(): Promise<FleetStores> {
     const regions = (await readRegions(this.#main, this.#fleet.name)).filter(({ id }) => id !== null);
     const found = await Promise.all(regions.map((region) => this.#reach(region)));

@@ -1,4 +1,7 @@
-/** Admits a node to a fleet, and then follows its revocation, the fleet's keys and its certificate. */
+/**
+ * The security side of joining a cluster: checks a node's certificate, join token and master key. Afterwards it polls for the
+ * node's revocation, for new encryption keys and for problems with its certificate.
+ */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -26,7 +29,7 @@ export interface AdmitOptions {
   /** The fields that the fleet's contracts list as `encrypted`. */
   readonly fields: readonly string[];
   onWarning(detail: string): void;
-  /** The node must stop. */
+  /** Called if the node must stop, because it was revoked or lacks a key that the fleet now requires. */
   onFailed(error: Error): void;
 }
 
@@ -43,7 +46,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   const { database, fleet, name, session, security } = options;
   const credentials = readCredentials(security);
   const { spiffeId } = credentials;
-  // A missing or wrong key is found before a token is spent.
+  // Check the master key first, so that a missing or wrong one does not use up the single-use join token.
   const fields = security.encrypt === 'fields' ? options.fields : null;
   const openKeyring = (): Promise<Keyring | null> => Keyring.open(database, fleet, security.keySource, fields);
   const stored = await openKeyring();
@@ -80,7 +83,8 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
       return options.onFailed(fatal);
     }
     const before = problems;
-    problems = errors.filter(({ retryable }) => !retryable).map(messageOf); // the heartbeat reports an outage
+    // Retryable errors are outages, which the heartbeat reports.
+    problems = errors.filter(({ retryable }) => !retryable).map(messageOf);
     for (const problem of problems) if (!before.includes(problem)) options.onWarning(problem);
   };
   const timer = setInterval(() => void (looking ??= look().finally(() => (looking = null))), WATCH_MS).unref();
@@ -91,7 +95,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   return { seal, cipher, spiffeId, problems: () => problems, close };
 }
 
-/** What a node records in its home for the CLI: no token, and paths that hold in any working directory. */
+/** The options that a node records in its state directory for the CLI: without the join token, and with absolute paths. */
 export function recordedSecurity(security: SecurityOptions): SecurityOptions {
   const recorded = { ...security };
   delete recorded.joinToken;
@@ -116,7 +120,10 @@ function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: Ad
     );
 }
 
-/** The first node that names a trust domain stores it for all. It changes only while no node is up. */
+/**
+ * Checks the node's certificate against the fleet's trust domain. The first node that names a domain stores it for all, and it
+ * can change only while no node is up.
+ */
 async function settleTrustDomain(
   transaction: Queryable,
   { trustDomain: stored, hasLiveNodes }: SecurityRow,
@@ -129,7 +136,10 @@ async function settleTrustDomain(
   await transaction.query('UPDATE skein.security_fleet SET trust_domain = $2 WHERE fleet = $1', [fleet, domain]);
 }
 
-/** It is on disk before a token is spent on it. */
+/**
+ * Reads or creates the secret that identifies this node as a member. It is flushed to disk before a join token is used to enroll
+ * it.
+ */
 function memberSecret(directory: string): string {
   const path = join(directory, 'member.secret');
   const known = existsSync(path) ? readFileSync(path, 'utf8') : '';

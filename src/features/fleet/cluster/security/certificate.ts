@@ -10,9 +10,12 @@ export interface Credentials {
   /** For `tls.connect`. */
   readonly pem: { readonly ca?: string; readonly cert?: string; readonly key?: string };
   readonly spiffeId: string | null;
-  /** Milliseconds since the epoch; null without a certificate. */
+  /** When the certificate expires, in milliseconds since the epoch. Null without a certificate. */
   readonly expiresAt: number | null;
-  /** Why the certificate does not lead to one of the authorities. The servers may trust others, so this alone is no error. */
+  /**
+   * Why the certificate does not chain to one of the configured authorities, or null if it does. The servers may trust other
+   * authorities, so this alone is not an error.
+   */
   readonly untrusted: string | null;
 }
 
@@ -68,7 +71,10 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
     throw refusal(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
 }
 
-/** An X.509-SVID has exactly one URI SAN. Node escapes the commas inside a name, so splitting at them is safe. */
+/**
+ * Returns the certificate's SPIFFE id, or null. An X.509-SVID has exactly one URI SAN. Node escapes the commas inside a name, so
+ * splitting at them is safe.
+ */
 function spiffeIdOf({ subjectAltName = '' }: X509Certificate): string | null {
   const uris = subjectAltName.split(', ').filter((name) => name.startsWith('URI:'));
   return (uris.length === 1 ? /^URI:(spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)$/.exec(uris[0]!)?.[1] : null) ?? null;

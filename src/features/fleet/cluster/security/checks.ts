@@ -1,4 +1,7 @@
-/** The checks of the certificate and the master key, for `skein doctor`. They never reject. */
+/**
+ * Checks a cluster process's TLS certificate and its master key for encryption at rest, for `skein doctor`. Failures are
+ * returned, never thrown.
+ */
 import { messageOf } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
@@ -12,7 +15,7 @@ export interface SecurityCheck {
   readonly detail: string;
 }
 
-/** Empty without TLS. */
+/** Returns no check if TLS is not configured. */
 export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[] {
   if (!usesTls(security) && security.trustDomain === undefined) return [];
   try {
@@ -29,7 +32,7 @@ export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[
   }
 }
 
-/** Empty if the fleet is not encrypted and no key is given. `fleet` is null if it does not exist yet. */
+/** Returns no check if the fleet is not encrypted and no key is given. Pass null for `fleet` if it does not exist yet. */
 export async function checkKey(
   database: Database,
   fleet: string | null,

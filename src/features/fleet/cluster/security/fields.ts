@@ -1,4 +1,7 @@
-/** The fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too. */
+/**
+ * Collects the names of the fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too, so it
+ * imports no cluster code.
+ */
 import type { Agent } from '../../../flow/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 

@@ -1,7 +1,8 @@
 /**
- * The data keys of a fleet. PostgreSQL holds them wrapped by the master key; the newest encrypts, and all of them decrypt.
+ * The data keys that encrypt a clustered fleet at rest (envelope encryption). PostgreSQL stores them wrapped by the master key.
+ * The newest key encrypts, and all of them decrypt.
  *
- *   sealed   u32 number of the data key, then what `StreamKey` seals
+ * An encrypted ("sealed") value is the number of its data key as a u32, followed by the output of `StreamKey.seal`.
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -35,7 +36,7 @@ export class Keyring implements StoreCipher {
   }
 
   /**
-   * Null if the fleet is not encrypted. With `fields`, `encrypt` leaves everything else readable.
+   * Loads the fleet's keys. Returns null if the fleet is not encrypted. With `fields`, `encrypt` encrypts only those fields.
    *
    * @throws SkeinError with the code `key-missing` or `key-wrong`.
    */
@@ -61,7 +62,7 @@ export class Keyring implements StoreCipher {
   async refresh(): Promise<void> {
     for (const row of await readKeys(this.#database, this.#fleet, this.#newest)) {
       const key = await unwrap(this.#master, this.#fleet, row);
-      if (row.number <= this.#newest) continue; // another call was faster
+      if (row.number <= this.#newest) continue; // a concurrent call has already added it
       this.#keys.set(row.number, new StreamKey(key));
       this.#newest = row.number;
     }
@@ -96,7 +97,7 @@ export class Keyring implements StoreCipher {
   }
 }
 
-/** Gives the fleet its first data key. False if it has one. */
+/** Creates the fleet's first data key. Returns false if it already has one. */
 export async function enableEncryption(database: Database, fleet: string, source: string): Promise<boolean> {
   await migrateSecurity(database);
   if ((await readKeys(database, fleet)).length > 0) return false;
@@ -106,15 +107,15 @@ export async function enableEncryption(database: Database, fleet: string, source
     if (hasLiveNodes)
       throw new SkeinError('settings-differ', `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`);
     await insertKey(transaction, fleet, { number: 1, source, wrapped });
-    // Earlier backups hold the message key unencrypted.
+    // Replace the key of NATS messages, because earlier backups contain it unencrypted.
     await dropMessageKey(transaction, fleet);
     return true;
   });
 }
 
 /**
- * Wraps every data key again. With `to`, under that master key. Without, under the present version of the same one, and it adds a data
- * key. Returns the number of the newest.
+ * Rewraps every data key. With `to`, it wraps them under that new master key. Otherwise it wraps them under the current version
+ * of the same master key, and adds a new data key. Returns the number of the newest data key.
  */
 export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
   await migrateSecurity(database);
@@ -128,7 +129,7 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   const rewrapped = await Promise.all(
     keys.map(async ({ number, key }) => {
       const row = { number, source: after.source, wrapped: await after.wrap(key) };
-      await unwrap(after, fleet, row); // a Vault policy may allow encrypting only
+      await unwrap(after, fleet, row); // prove that it can be unwrapped, since a Vault policy may allow only encryption
       return row;
     }),
   );

@@ -6,14 +6,14 @@ import { isKeySource } from './options.ts';
 const VAULT_MS = 10_000;
 
 export interface MasterKey {
-  /** Such as `file:/etc/skein/key`. It holds no secret. */
+  /** Where the key is, such as `file:/etc/skein/key`. It contains no secret. */
   readonly source: string;
   wrap(key: Uint8Array): Promise<string>;
-  /** Null if another key wrapped it. */
+  /** Returns null if the data key was wrapped by a different master key. */
   unwrap(wrapped: string): Promise<Uint8Array | null>;
 }
 
-/** Each use reads the source again. Its methods reject with the code `key-missing` if they cannot. */
+/** Each use reads the key from its source again. The methods reject with the code `key-missing` if that fails. */
 export function masterKey(source: string): MasterKey {
   if (!isKeySource(source))
     throw new InvalidOptionError('the key source must be env:NAME, file:PATH or vault:MOUNT/NAME, such as vault:transit/skein');
@@ -57,7 +57,7 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
   const [url, token] = [URL.parse(`${address.replace(/\/+$/, '')}/v1/${path}`), given.trim()];
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '')
     throw keyMissing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
-  // The error of `fetch` for an invalid header would quote the token.
+  // Validate it here, because `fetch` would quote the token in its error for an invalid header.
   if (!/^[!-~]*$/.test(token)) throw keyMissing(source, 'VAULT_TOKEN is not a valid token');
   try {
     const response = await fetch(url, {
@@ -68,7 +68,7 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
         ...(namespace === '' ? {} : { 'x-vault-namespace': namespace }),
       },
       body: JSON.stringify(body),
-      redirect: 'error', // the token goes to this address only
+      redirect: 'error', // never forward the token to another address
       signal: AbortSignal.timeout(VAULT_MS),
     });
     return { ...((await response.json().catch(() => null)) as object | null), status: response.status };

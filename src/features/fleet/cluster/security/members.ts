@@ -1,6 +1,6 @@
 /**
- * Who may run as a node. A member is a secret in a node's home. Any node may join a fleet until that is locked; from then on a new one
- * needs a token. Expiry is judged by the database's clock.
+ * Controls which nodes may join a clustered fleet. A member is identified by a secret in the node's state directory. Any node may
+ * join until the fleet is locked; after that, a new node needs a single-use join token. Tokens expire by the database's clock.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
@@ -25,7 +25,7 @@ export interface Member {
   readonly joinedAt: Date;
 }
 
-/** In a transaction of `changeSecurity`. Throws with the code `revoked` or `not-admitted`. */
+/** Registers a node as a member. Call it inside `changeSecurity`. Throws with the code `revoked` or `not-admitted`. */
 export async function enroll(transaction: Queryable, fleet: string, isLocked: boolean, applicant: Applicant): Promise<void> {
   const { name, session, spiffeId } = applicant;
   const secret = hash('sha256', applicant.secret);
@@ -36,7 +36,8 @@ export async function enroll(transaction: Queryable, fleet: string, isLocked: bo
   );
   const revoked = known.find(({ isRevoked }) => isRevoked);
   if (revoked !== undefined) throw revokedError(fleet, revoked.name);
-  // A copy of a member's home is no second member.
+  // A known secret under a new name counts only while its member is not in the roster, so a copied state directory cannot become
+  // a second member.
   const isMember = known.some((one) => one.name === name) || (known.length > 0 && !known.some((one) => one.isInRoster));
   if (isLocked && !isMember) await spendToken(transaction, fleet, applicant);
   const stale = isLocked ? 'secret = $2' : "(secret = $2 OR joined_at < now() - interval '1 day')";
@@ -51,7 +52,7 @@ export async function enroll(transaction: Queryable, fleet: string, isLocked: bo
   );
 }
 
-/** Also locks the fleet. `hasLocked`: it was open until now. */
+/** Creates a join token, and locks the fleet. `hasLocked` is true if the fleet was unlocked until now. */
 export function createToken(
   database: Database,
   fleet: string,
@@ -71,7 +72,10 @@ export function createToken(
   });
 }
 
-/** Also locks the fleet, voids the unused tokens, which the node may have seen, and replaces the message key. */
+/**
+ * Revokes a member. This also locks the fleet, expires the unused tokens, which the node may have seen, and replaces the key of
+ * NATS messages.
+ */
 export function revokeNode(database: Database, fleet: string, name: string): Promise<void> {
   return changeSecurity(database, fleet, async (transaction, { locked }) => {
     const revoked = await transaction.query(
@@ -113,7 +117,7 @@ export async function checkNotRevoked(database: Queryable, fleet: string, name: 
   if (rows.length > 0) throw revokedError(fleet, name);
 }
 
-/** Only the nodes in the roster stay members. */
+/** Locks the fleet. Only the nodes that are currently in the roster stay members. */
 async function lock(transaction: Queryable, fleet: string): Promise<void> {
   await transaction.query('UPDATE skein.security_fleet SET locked = true WHERE fleet = $1', [fleet]);
   await transaction.query(`DELETE FROM skein.security_member m WHERE fleet = $1 AND revoked_at IS NULL AND ${NOT_IN_ROSTER}`, [

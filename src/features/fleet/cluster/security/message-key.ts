@@ -1,4 +1,7 @@
-/** The key of the messages on NATS. An encrypted fleet stores it under a data key, so that reading the database does not reveal it. */
+/**
+ * Reads, and if necessary creates, the key that encrypts a cluster's NATS messages. It is kept in PostgreSQL. An encrypted fleet
+ * stores it under a data key, so that reading the database does not reveal it.
+ */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
@@ -37,6 +40,8 @@ async function readMessageKey(database: Database, fleet: string, keyring: Keyrin
       const bytes = Buffer.from(stored, 'base64');
       return { generation, skewMs, key: (await keyring?.decryptBytes(bytes)) ?? bytes };
     }
+    // There is no key yet, or it was dropped. Store a new one, unless another process does so first or the data keys change, and
+    // read again.
     await keyring?.refresh();
     const key = randomBytes(KEY_BYTES);
     await database.query(

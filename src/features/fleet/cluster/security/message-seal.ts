@@ -1,17 +1,18 @@
 /**
- * Encrypts and authenticates what crosses NATS, under a key that members read from PostgreSQL. A message opens once: a request that
- * is refused as a repeat, or because the key has changed, is sent again by `ask` as a new one.
+ * Encrypts and authenticates ("seals") the messages of a cluster on NATS, under a key that members read from PostgreSQL. It also
+ * rejects replays, so each message can be opened only once. If a request is rejected as a replay or after a key change, the
+ * sender retries it as a new message.
  *
- *   sealed   u32 generation of the key, u48 time on the database's clock, then what `StreamKey` seals
+ * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the output of `StreamKey.seal`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 
 const HEADER_BYTES = 10;
 const AGE_MS_MAX = 60_000;
-const REMEMBERED_MAX = 4096; // for each sender; a message that is overtaken by more is refused
+const REMEMBERED_MAX = 4096; // the replay window per sender; a message that is overtaken by more messages is rejected
 const FRESH_MS = 2000;
-const WAIT_MS = 200; // messages must pass while the database is away
+const WAIT_MS = 200; // the longest wait for a key refresh, so that messages still flow during a database outage
 const REREAD_MS = 100;
 
 export interface MessageKey {
@@ -21,8 +22,9 @@ export interface MessageKey {
   readonly skewMs: number;
 }
 
+/** The replay protection state for one sender. */
 interface Sender {
-  /** Counters up to this one are refused. */
+  /** Message counters up to this one are rejected. */
   floor: number;
   readonly seen: Set<number>;
   newestAt: number;
@@ -36,7 +38,9 @@ export class ClusterSeal {
   #skewMs: number;
   #readAt = performance.now();
   #reading: Promise<void> | null = null;
-  /** Messages from before this time are refused. It never goes back, because their senders may have been forgotten. */
+  /**
+   * Messages from before this time are rejected, because their senders' replay state may have been discarded. It never decreases.
+   */
   #horizon = 0;
 
   constructor(first: MessageKey, read: () => Promise<MessageKey>) {

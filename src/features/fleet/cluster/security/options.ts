@@ -33,7 +33,7 @@ const RULES: OptionRules<SecurityOptions> = {
   natsCreds: is.path,
   natsNkey: is.path,
   joinToken: is.string,
-  keySource: is.string, // checked by code that does not quote it: it may be a key that was pasted in the wrong place
+  keySource: is.string, // validated elsewhere without quoting it, since it may be a key that was pasted here by mistake
   encrypt: is.oneOf('all', 'fields'),
 };
 

@@ -1,13 +1,17 @@
 /**
- * Replaces parts of JSON text with strings of ciphertext, and back. It works on the text, so that the original returns byte for byte.
+ * Encrypts ("seals") values inside JSON text, and decrypts them. It works on the text and not on parsed values, so that the
+ * original is restored byte for byte.
  *
- *   "sealed.2.<base 64>"   stands for the JSON text of one value
+ *   "sealed.2.<base 64>"   replaces the JSON text of one value
  *
  * A stored envelope is JSON inside a string, so both directions descend into such strings.
  */
 const PREFIX = 'sealed.2.';
 const SEALED = /^"sealed\.2\.[A-Za-z0-9+/=]+"$/;
-/** A ledger body has a size limit, which thousands of small fields could exceed. */
+/**
+ * If encrypting single fields would add more than this, the whole text is encrypted instead. A ledger entry has a size limit,
+ * which thousands of small fields could exceed.
+ */
 const GROWTH_CHARS_MAX = 64 * 1024;
 const SCALAR_END = /[,\]}]|$/g;
 
@@ -15,10 +19,10 @@ export function sealWhole(json: string, seal: (text: string) => string): string 
   return `"${PREFIX}${seal(json)}"`;
 }
 
-/** Returns a function that seals the value of every property with one of these names, at any depth. */
+/** Returns a function that encrypts the value of every property with one of these names, at any depth. */
 export function fieldSealer(names: readonly string[], seal: (text: string) => string): (json: string) => string {
   const keys = new Set(names.map((name) => JSON.stringify(name)));
-  // JSON inside a string has the name before an escaped quote.
+  // In JSON that is nested inside a string, a property name is followed by an escaped quote.
   const nested = [...keys].map((key) => `${key.slice(1, -1)}\\`);
   const signs = [PREFIX, ...keys, ...nested];
   const sealFields = (json: string): string => {
@@ -29,7 +33,7 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
       const text = json.slice(start, end);
       const isField = json[end] === ':' && keys.has(text);
       if (isField) [start, end] = [end + 1, valueEnd(json, end + 1)];
-      // A user's string that looks like ciphertext is sealed too, so that it comes back as it was.
+      // A user's string that looks like ciphertext is encrypted too, so that decryption restores it unchanged.
       const isWhole = isField || text.includes(PREFIX);
       if (isWhole || nested.some((name) => text.includes(name))) {
         const inner = isWhole ? null : jsonInside(text);
@@ -62,7 +66,10 @@ export function openSealed(json: string, open: (base64: string) => string): stri
   return result + json.slice(copied);
 }
 
-/** The JSON that a string holds, if both are written as `JSON.stringify` would. The scan relies on there being no white space. */
+/**
+ * Returns the JSON text inside a string literal, or null unless both are formatted as `JSON.stringify` would format them. The
+ * scan relies on there being no white space.
+ */
 function jsonInside(literal: string): string | null {
   try {
     const inner = JSON.parse(literal) as string;

@@ -1,4 +1,7 @@
-/** The tables of a fleet's keys, members and join tokens. Tokens and members' secrets are stored as SHA-256 only. */
+/**
+ * The PostgreSQL schema of a clustered fleet's keys, members and join tokens. Tokens and members' secrets are stored only as
+ * SHA-256 hashes.
+ */
 import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 
 const STEPS = [
@@ -39,14 +42,14 @@ export interface SecurityRow {
   readonly hasLiveNodes: boolean;
 }
 
-/** The cluster's tables must exist. */
+/** Creates or upgrades the tables. The cluster's own tables must already exist. */
 export function migrateSecurity(database: Database): Promise<void> {
   return migrate(database, 'security', STEPS);
 }
 
 /**
- * Runs `change` in a transaction that holds the fleet's row, so that admissions, revocations and key changes happen one at a time.
- * It must not wait for Vault: the server ends a transaction that stays idle.
+ * Runs `change` in a transaction that locks the fleet's row, so that admissions, revocations and key changes happen one at a
+ * time. `change` must not wait for Vault, because PostgreSQL ends a transaction that stays idle.
  */
 export async function changeSecurity<T>(
   database: Database,
@@ -66,7 +69,7 @@ export async function changeSecurity<T>(
   });
 }
 
-/** The next member that looks for the key makes a new one, so this needs no master key. */
+/** Deletes the key of NATS messages. The next member that reads the key creates a new one, so this needs no master key. */
 export async function dropMessageKey(database: Queryable, fleet: string): Promise<void> {
   await database.query('UPDATE skein.security_fleet SET message_key = NULL WHERE fleet = $1', [fleet]);
 }

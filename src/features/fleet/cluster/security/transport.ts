@@ -5,7 +5,7 @@ import { Database, type DatabaseOptions } from '../../../../runtime/postgres/ind
 import { readCredentials, usesTls } from './certificate.ts';
 import { checkSecurityOptions, type SecurityOptions } from './options.ts';
 
-/** Its one readable part is the reason. */
+/** Captures the reason in an OpenSSL error, which is its only readable part. */
 const OPENSSL_ERROR = /\(\w+:error:\w+:SSL routines:[^:]*:([^:]+):.*\)/s;
 
 export async function openSecureDatabase(options: DatabaseOptions, security: SecurityOptions): Promise<Database> {
@@ -16,7 +16,8 @@ export async function openSecureDatabase(options: DatabaseOptions, security: Sec
     try {
       credentials = readCredentials(security);
     } catch {
-      // A renewal replaces two files, one after the other. The last good pair serves meanwhile, and a node reports a lasting fault.
+      // A certificate renewal replaces two files, one after the other. Keep using the last valid pair meanwhile; the node reports
+      // a lasting fault separately.
     }
     return { ...credentials.pem, minVersion: 'TLSv1.3', rejectUnauthorized: true };
   };
@@ -29,6 +30,7 @@ export async function openSecureDatabase(options: DatabaseOptions, security: Sec
   });
 }
 
+/** Adds the TLS files and credentials to a NATS address. The address's own settings take precedence. */
 export function securePlace(nats: string | NatsPlace, security: SecurityOptions = {}): NatsPlace {
   const { tlsCa: ca, tlsCert: certificate, tlsKey: key, natsCreds: creds, natsNkey: nkey } = security;
   const place = typeof nats === 'string' ? { servers: nats } : nats;
