@@ -20,8 +20,9 @@ import { Jobs } from './users/jobs.ts';
 import type { ServedUsers } from './users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
-const ANSWER_MS = 2_000; // well within the time for which a client waits
-const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
+// A slower request is answered with `pending`, well before the client times out, and the client repeats it.
+const ANSWER_MS = 2_000;
+const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
 
 interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
@@ -40,7 +41,7 @@ export class CommandServer {
   readonly #flags: FlagStore;
   readonly #jobs = new Jobs();
   readonly #node: Pick<FleetSummary, 'node'>;
-  /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
+  /** Sends that are waiting for room in a queue, by token. A repeated request joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
 
   constructor(
@@ -144,7 +145,8 @@ export class CommandServer {
   }
 
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
-    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request; // the active span here is not the client's
+    // An empty `traceparent` keeps the message out of this process's active span, which is not the client's.
+    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)

@@ -1,4 +1,7 @@
-/** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
+/**
+ * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
+ * agents, and the extra methods of a handler's context (memory, calls, mesh, flags). Does no I/O.
+ */
 import { canonicalJson } from '../../core/kernel/index.ts';
 import { FLOW_ROOM, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
@@ -18,7 +21,7 @@ interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'
   readonly shared: SharedFlowOptions;
 }
 
-/** The probe of a fleet that has a single host. */
+/** Creates the `ShardProbe` of a fleet with a single host. Agents that bid for requests read their load and state through it. */
 export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
   return {
     status: () => withHost((host) => host.ask(FLOW_ROOM, { ask: 'status' })) as Promise<FlowStatus>,
@@ -33,13 +36,19 @@ export function shardsOf(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
 }
 
-/** A record of a source that does not match its contract. `text` is empty if it was not kept. */
+/**
+ * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text` is empty if the record was not
+ * kept.
+ */
 export const InvalidRecord: Contract<{ type: string; problem: string; text: string }> = defineContract(
   'skein.event.invalid-record.v1',
   Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String() }),
 );
 
-/** Makes an invalid record a dead letter, whose retry delivers the record once the contract accepts it. */
+/**
+ * The system agent that turns an invalid record into a dead letter. Retrying the dead letter delivers the record, once the
+ * contract accepts it.
+ */
 function sourceAgent(sources: FleetDefinition['sources']): Agent {
   const contracts = new Map(sources.map(({ contract }) => [contract.type, contract]));
   return defineAgent(

@@ -1,4 +1,7 @@
-/** Requests to a fleet in another process. Finds the fleet, and repeats a request while the fleet reloads or restarts. */
+/**
+ * Sends requests to a fleet in another process. It finds the fleet's command socket in a state directory (`home`), and retries a
+ * request while the fleet reloads or restarts.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +14,9 @@ import type { OutputLog } from './subscriptions.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
 
 const RETRY_MS = 100;
-const EXCHANGES_MAX = 8; // of each kind at a time; the socket serves 64 connections in all
+const EXCHANGES_MAX = 8; // concurrent requests of each kind; the socket serves 64 connections in total
 
-/** One request and its answer. Text if no fleet answered: why. */
+/** Sends one request and returns its answer. If no fleet answered, it returns the reason as a string. */
 export type Exchange = (request: FleetRequest) => Promise<FleetAnswer | string>;
 
 /** Connects to the fleet, or to the node of a cluster, that runs in `home`. */
@@ -28,7 +31,7 @@ export async function connectInHome(
   return new FleetConnection(fleet, (request) => exchange(store, request), reconnectMs);
 }
 
-/** For a fleet that need not be running. */
+/** Creates an `Exchange` for a fleet that may not be running yet. It locates the socket anew for each request. */
 export function exchangeInHome(home: string, name: string): Exchange {
   return (request) => exchange(readRecord(home, name) === null ? embeddedStore(home, name) : recordPath(home, name), request);
 }
@@ -61,7 +64,7 @@ export class FleetConnection {
   readonly fleet: FleetSummary;
   readonly #exchange: Exchange;
   readonly #reconnectMs: number;
-  /** Apart, so that requests that wait never hold up the others. */
+  /** Separate concurrency limits, so that long polls never block quick requests. */
   readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots() };
 
   constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
@@ -70,7 +73,10 @@ export class FleetConnection {
     this.#reconnectMs = reconnectMs;
   }
 
-  /** Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays away. */
+  /**
+   * Sends a request. Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays
+   * unreachable.
+   */
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
     const waits =
       'wait' in request

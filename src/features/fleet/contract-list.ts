@@ -9,7 +9,7 @@ export interface ListedContract {
   readonly name: string;
   readonly roles: readonly (typeof CONTRACT_ROLES)[number][];
   readonly schema: unknown;
-  /** Null if it declares no result. */
+  /** The schema of its result, or null if it declares none. */
   readonly resultSchema: unknown;
 }
 

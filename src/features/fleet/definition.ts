@@ -16,7 +16,7 @@ import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
-const OFFERS_MAX = 32; // the capabilities of one shard
+const OFFERS_MAX = 32; // the most capabilities that a shard can offer; a fleet offers its contracts as one shard
 
 /**
  * Defines a fleet of durable agents that share a memory, a policy and a budget.
@@ -107,7 +107,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
   return Object.freeze(definition);
 }
 
-/** `openMemory` checks the fields of a group when the fleet starts. */
+/** Validates the `memory` option. `openMemory` checks the fields of `consensus` and `nats` when the fleet starts. */
 const aFleetMemory = is.shape<FleetMemoryOptions>({
   reranker: aReranker,
   onConflict: is.function,
@@ -139,7 +139,9 @@ function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
   };
 }
 
-/** The connection is not enumerable, so that logging the definition prints no password. */
+/**
+ * Copies a source or sink, and makes its connection settings non-enumerable so that logging the definition prints no password.
+ */
 function copyTopic<T extends object>(topic: T): T {
   const copy = { ...topic };
   for (const key of ['kafka', 'nats']) if (key in copy) Object.defineProperty(copy, key, { enumerable: false });

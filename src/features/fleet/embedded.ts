@@ -1,4 +1,7 @@
-/** A fleet in one process: its host, its memory and shard if it uses them, and its schedules. */
+/**
+ * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the state directory (`home`). It
+ * opens the fleet's host, its memory and shard if it uses them, and starts its schedules.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
@@ -33,7 +36,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const { definition, how, telemetry, stopping, onFailed } = context;
   const [{ name }, { home }] = [definition, how];
   refuseClusterUse(name, home, how);
-  // The flow's store would refuse too, but only after the memory has waited for its own.
+  // Fail early if the fleet is already running. Opening the flow's store would fail too, but only after a wait for the memory's
+  // store.
   const other = await findFleet(home, name, 0).catch(() => null);
   if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
 
@@ -139,7 +143,10 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
   );
 }
 
-/** A forgotten `store` must not start a second, empty fleet beside the cluster. */
+/**
+ * Throws if cluster options are given without `store`, or if the state directory belongs to a cluster node. A forgotten `store`
+ * must not start a second, empty fleet beside the cluster.
+ */
 function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
   const { keySource: _, ...security } = how.security ?? {};
   const given: Readonly<Record<string, unknown>> = { ...how, security: Object.keys(security)[0] };

@@ -1,4 +1,7 @@
-/** Encrypts what an embedded fleet stored before it was given a key. The key file asks for this until all of it is done. */
+/**
+ * Encrypts the data that an embedded fleet stored before it was given a key. The fleet's key file marks this work as pending
+ * until it completes, so an interrupted run is repeated.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { hostId } from '../../platform/host-address.ts';
@@ -15,7 +18,10 @@ import { fileBacklog } from './backlog/file.ts';
 import { memoryHost, partitionDirectory } from './names.ts';
 import { removeLeftovers } from './users/leftovers.ts';
 
-/** Returns the copies that stay unencrypted. Rejects with the `StoreError` `busy` if the fleet is running. */
+/**
+ * Returns a description of each copy that stays unencrypted. Rejects with a `StoreError` of the code `busy` if the fleet is
+ * running.
+ */
 export async function encryptStored(home: string, fleet: string): Promise<string[]> {
   const directory = partitionDirectory(home, fleet, 0);
   const [path, key, host] = [join(directory, 'store.db'), dataKeyOf(directory)!, memoryHost(fleet)];
@@ -25,7 +31,7 @@ export async function encryptStored(home: string, fleet: string): Promise<string
       await sqliteErasable(path, store).scrub();
       encryptFiles(join(directory, 'blobs'), (stored) => key.seal(key.open(stored)));
       encryptFiles(pendingDirectory(home, host), (stored) => key.sealText(key.openText(stored.toString())));
-      // The message index is rebuilt from the journal.
+      // Delete the message search index, which is rebuilt from the journal.
       for (const suffix of ['-wal', '-shm', '']) rmSync(join(directory, `search.db${suffix}`), { force: true });
     });
   encryptColumns(join(directory, 'backlog.db'), key, { backlog: ['body', 'error'] });

@@ -9,7 +9,7 @@ import { LocalOutputLog } from './output-log.ts';
 import type { ComposedFleet, FleetEvent } from './types.ts';
 
 export class FleetHost {
-  /** These two never settle if the host fails to open. */
+  /** `flow` and `client` resolve once the host is open. They never settle if it fails to open. */
   readonly flow: Promise<Flow>;
   readonly client: Promise<FlowClient>;
   readonly log: LocalOutputLog;
@@ -68,7 +68,7 @@ export class FleetHost {
 
   async drain(flow: Flow, options: DrainOptions): Promise<Drained> {
     const drained = flow.drain(options);
-    // Not before the flow has stopped starting handlers.
+    // Wait until the flow has stopped starting handlers: `status` is answered only after the drain request has been handled.
     await Promise.race([drained, flow.status().catch(() => {})]);
     this.#stopping.abort();
     return drained;

@@ -1,6 +1,6 @@
 /**
- * Holds the request of a `ctx.learn` from just before its handler's commit until the memory has it. The fleet's history, which
- * cannot be erased, then needs only the key.
+ * Stores the request of a handler's `ctx.learn` in a file, from just before the handler's commit until it has been written to the
+ * memory. The fleet's append-only history then contains only the request's key, and not the text, which may have to be erased.
  */
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -23,7 +23,7 @@ export class PendingLearns implements RequestStore {
     this.#fleetDirectory = partitionDirectory(home, fleet, 0);
   }
 
-  /** Durable when it resolves. */
+  /** Stores a request. It is durable when the promise resolves. */
   put(key: string, request: PendingLearn): Promise<void> {
     const writing = this.#write(key, request).finally(() => this.#writing.delete(writing));
     this.#writing.add(writing);
@@ -35,7 +35,7 @@ export class PendingLearns implements RequestStore {
   async #write(key: string, request: PendingLearn): Promise<void> {
     const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const json = JSON.stringify(request);
-    // An earlier attempt may have committed the same key.
+    // Replace the file atomically, because an earlier attempt may already have committed this key.
     await writeAtomic(join(this.#directory, key), dataKeyOf(this.#fleetDirectory)?.sealText(json) ?? json, {
       mode: 0o600,
       flush: true,
@@ -59,12 +59,17 @@ export class PendingLearns implements RequestStore {
     return rm(join(this.#directory, key), { force: true });
   }
 
-  /** Includes the files that an interrupted `put` has left. */
+  /**
+   * Lists the stored requests, including the temporary files that an interrupted `put` has left. `version` is the file's name.
+   */
   async list(): Promise<StoredRequest[]> {
     return (await pendingFiles(this.#directory)).map((name) => ({ key: name.split('.')[0]!, version: name }));
   }
 
-  /** `user` is a hash. It also removes what an interrupted `put` has left, which may be cut off before it names its user. */
+  /**
+   * Deletes one user's requests. `user` is the hash of the user's id. It also deletes all temporary files, since a truncated one
+   * may not name its user.
+   */
   async discardOf(user: string): Promise<void> {
     const discard = async ({ key, version }: StoredRequest): Promise<void> => {
       if (version !== key || (await this.get(version).catch(() => null))?.user === user) await this.remove(version);

@@ -1,4 +1,6 @@
-/** The real memory behind `ctx.recall` and `ctx.learn`. It is created when an agent first uses it. */
+/**
+ * Connects `ctx.recall` and `ctx.learn` of a fleet's handlers to a `Memory`. The memory is created when an agent first uses it.
+ */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,14 +20,14 @@ import { SweptRequests } from './uncommitted-learns.ts';
 import { isUserScope, userScope } from '../memory/core/access.ts';
 import type { UserMemory } from './users/node-data.ts';
 
-/** For a process that opens the memory only to read or erase. */
+/** Memory options for a process that only reads or erases, and so needs no models. */
 export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 
 const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
-/** The memory belongs to one fleet, so `universal` means all of its agents. */
+/** The default scope of each kind of memory. The memory belongs to one fleet, so `universal` means all of its agents. */
 const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
-/** The options of a running fleet's memory, whose embeddings are under the fleet's halts and budget. */
+/** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
 export function limitedMemoryOptions(
   { name, hasBudget, memoryOptions }: FleetDefinition,
   flow: Promise<AgentCalls>,
@@ -73,7 +75,10 @@ export class FleetMemory implements RecallStore, UserMemory {
     this.pending = new SweptRequests(this.#files);
   }
 
-  /** Call it before any handler runs: `read` needs an existing memory to be open, and a consensus group needs its votes. */
+  /**
+   * Opens the memory if it already exists or uses consensus. Call it before any handler runs: `read` is synchronous and needs the
+   * memory open, and a consensus group needs this replica's votes.
+   */
   async openIfStored(): Promise<void> {
     if (
       this.#options.consensus !== undefined ||
@@ -99,17 +104,17 @@ export class FleetMemory implements RecallStore, UserMemory {
 
   async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
     const opened = await this.open();
-    await Promise.allSettled(this.#learning); // what earlier messages learned is found
+    await Promise.allSettled(this.#learning); // so that the search finds what earlier messages have learned
     const { agent, userKey, correlation, signal } = caller;
     signal.throwIfAborted();
     const { found, gaps } = await opened.recall(request, { agent, userKey, correlation }).catch(rethrow);
-    // An empty result would be stored as the answer.
+    // Throw if the search failed. Otherwise an empty result would be stored as the step's answer.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     return found.map(({ id }) => id);
   }
 
-  /** Empty until the memory is open. */
+  /** The memory's metrics. Empty until it is open. */
   metrics(): Readonly<Record<string, number>> {
     return this.#memory?.metrics() ?? {};
   }
@@ -124,7 +129,10 @@ export class FleetMemory implements RecallStore, UserMemory {
     return this.#options.consensus === undefined ? learning : learning.then((id) => this.#agreed(id));
   }
 
-  /** A proposal that has no quorum yet is waited for again, and one that has lost becomes a dead letter. */
+  /**
+   * Waits for consensus on a learned memory. A proposal without a quorum throws a retryable error, and one that has lost becomes
+   * a dead letter.
+   */
   async #agreed(id: string): Promise<string> {
     const opened = await this.open();
     if (opened.get(id)?.scope !== 'universal') return id;
@@ -167,7 +175,8 @@ export class FleetMemory implements RecallStore, UserMemory {
     const { agent, userKey, correlation, idempotencyKey } = caller;
     const request = await given;
     const opened = await this.open();
-    // After a long outage the key may have expired, although the first attempt stored the memory.
+    // After a long outage the idempotency key may have expired although the first attempt stored the memory, so look for that
+    // memory first.
     const isOld = this.#options.shared === undefined && Date.now() - since > KEY_KEPT_MS;
     const isOwn = ({ scope }: memory.EngramRecord): boolean =>
       userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);

@@ -1,4 +1,7 @@
-/** A fleet as one shard of its state directory: it serves what the agents offer, and asks other shards for what they do not. */
+/**
+ * Lets an embedded fleet exchange calls with the other shards (processes that offer and request work) of its state directory. It
+ * serves the contracts that the fleet's agents offer, and forwards calls of other contracts to those shards.
+ */
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,7 +22,7 @@ import type { Caller } from './recall.ts';
 import { REMOTE_CALL_MS, type RemoteCalls } from './remote-calls.ts';
 import type { FleetDefinition } from './types.ts';
 
-const SERVED_MAX = 256; // requests of other shards in flight; each waits for a message of the flow
+const SERVED_MAX = 256; // concurrent requests from other shards; each waits for the result of one message
 const [USER_MARK, CALLER_CHARS_MAX] = ['#user=', 256];
 const [POLL_MS, RETRY_MS_MAX] = [200, 60_000];
 
@@ -30,7 +33,10 @@ export class FleetShard implements RemoteCalls {
   readonly #stopping: AbortSignal;
   #opening: Promise<Shard> | null = null;
 
-  /** Once `stopping` is aborted, calls stop waiting. They stay open, and the next start finds them under their keys. */
+  /**
+   * Once `stopping` is aborted, calls stop waiting. Their requests stay open, and the next start finds them by their idempotency
+   * keys.
+   */
   constructor(home: string, definition: FleetDefinition, flow: Promise<FlowClient>, stopping: AbortSignal) {
     this.#home = home;
     this.#definition = definition;
@@ -39,14 +45,14 @@ export class FleetShard implements RemoteCalls {
   }
 
   /**
-   * Lets other shards call what the agents offer. A fleet that is alone in its state directory has no callers, so its shard, with a
-   * store and keys of its own, is opened only once another host is there. Callers keep asking for much longer than that takes.
+   * Lets other shards call what the agents offer. A fleet that is alone in its state directory has no callers, so its shard,
+   * which needs its own store and keys, is opened only once another host appears. Callers retry for much longer than that takes.
    */
   async serveOffers(): Promise<void> {
     if (this.#definition.offers.length === 0) return;
     const { name } = this.#definition;
     const own = [hostId('flow', partitionHost(name, 0)), hostId(MEMORY_REALM, memoryHost(name)), hostId(OPERATION_REALM, name)];
-    // The store of its own shard counts too, because it may hold open requests.
+    // An existing store of the fleet's own shard counts too, because it may contain open requests.
     const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !own.includes(id));
     if (isNeeded()) await this.open();
     else void this.#openWhen(isNeeded);
@@ -117,7 +123,8 @@ export class FleetShard implements RemoteCalls {
     const flow = await this.#flow;
     let id: string | null = null;
     try {
-      const cause = correlation !== null && isId(correlation) ? correlation : null; // `skein explain` follows it
+      // Lets `skein explain` trace the message back to its caller.
+      const cause = correlation !== null && isId(correlation) ? correlation : null;
       ({ id } = await flow.send(
         contract,
         request,
@@ -127,21 +134,24 @@ export class FleetShard implements RemoteCalls {
       return await flow.result(id, signal);
     } catch (error) {
       if (id !== null && signal.reason instanceof CancelledError) await flow.cancel(id);
-      // The shard closes next. Failing now would spend one of the request's tries.
+      // The fleet is closing, so wait for the shard to close too. Failing now would use up one of the request's attempts.
       if (error instanceof ClosedError && !signal.aborted) await once(signal, 'abort');
       throw error instanceof CancelledError ? new NonRetryableError(error.message) : error;
     }
   }
 }
 
-/** A shard's request has no field for the user, so that follows the agent's address. An id that is too long for it is replaced by its hash. */
+/**
+ * Appends the user to the calling agent's address, because a shard request has no field for it. A user id that is too long is
+ * replaced by its hash.
+ */
 function callerName(agent: string, user: string | undefined): string {
   if (user === undefined) return agent;
   const named = agent + USER_MARK + Buffer.from(JSON.stringify(user)).toString('base64url');
   return named.length <= CALLER_CHARS_MAX ? named : callerName(agent, `user-${userHash(user)}`);
 }
 
-/** The users of all requests in a stored text. */
+/** Finds the users of all shard requests in a stored text, by the marker that `callerName` adds. */
 export function usersOfCallers(text: string): string[] {
   return (text.match(new RegExp(`${USER_MARK}[\\w-]+`, 'g')) ?? []).flatMap((caller) => userOfCaller(caller) ?? []);
 }
@@ -151,11 +161,14 @@ export function userOfCaller(caller: string | null): string | undefined {
     const user: unknown = JSON.parse(Buffer.from(caller!.split(USER_MARK)[1]!, 'base64url').toString());
     return typeof user === 'string' && user !== '' ? user : undefined;
   } catch {
-    return undefined; // a caller without a user
+    return undefined; // the caller has no user
   }
 }
 
-/** A halt or a timeout must not cancel a request: asking again would run it a second time. */
+/**
+ * Returns a signal that is aborted only by a cancellation. A halt or a timeout must not cancel the remote request, because the
+ * retry would run it a second time.
+ */
 function onlyCancellation(signal: AbortSignal): AbortSignal {
   const cancelled = new AbortController();
   const forward = (): void => void (signal.reason instanceof CancelledError && cancelled.abort(signal.reason));

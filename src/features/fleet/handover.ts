@@ -8,10 +8,10 @@ import type { MessageStream, StreamOptions } from '../flow/index.ts';
 import { resumedStream } from './resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
-/** One opening of a fleet. */
+/** One opened instance of a fleet. */
 export interface FleetInstance {
   readonly fleet: RunningFleet;
-  /** Null until it starts to drain or close; then resolves when it has closed. */
+  /** Returns null until the instance starts to drain or close, and then a promise that resolves when it has closed. */
   ended(): Promise<unknown> | null;
 }
 
@@ -19,17 +19,20 @@ type Options = OpenFleetOptions & { readonly home: string };
 type Start = (definition: FleetDefinition, how: Options) => Promise<FleetInstance>;
 type Method = (...args: unknown[]) => unknown;
 
-/** These change nothing, so one that a handover has cut short is called again. */
+/** Read-only methods, which are safe to call again if a handover has interrupted them. */
 const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find', 'metrics']);
 
-/** These return no promise, so they cannot wait for a handover. */
+/** Methods that return no promise, and so cannot wait for a handover. */
 const SYNCHRONOUS = new Set(['gather']);
 
-/** By state directory and name. */
+/** The fleets that run in this process, by state directory and name. */
 const running = new Map<string, RunningSlot>();
 const opening = new Map<string, Promise<unknown>>();
 
-/** Opens of one fleet take turns. */
+/**
+ * Opens a fleet, or hands over to the new definition if the fleet already runs in this process. Calls for one fleet are
+ * serialized.
+ */
 export function openOrHandOver(definition: FleetDefinition, how: Options, start: Start): Promise<RunningFleet> {
   const key = `${how.home}\0${definition.name}`;
   const open = async (): Promise<RunningFleet> => {
@@ -50,14 +53,14 @@ export function openOrHandOver(definition: FleetDefinition, how: Options, start:
   return turn;
 }
 
-/** The instances of one fleet, one after the other, behind one handle. */
+/** The successive instances of one fleet, behind one stable handle. */
 class RunningSlot {
   readonly handle: RunningFleet;
   readonly #start: Start;
   readonly #onClosed: () => void;
   #instance: FleetInstance;
   #opened: readonly [FleetDefinition, Options];
-  /** Never rejects. */
+  /** The handover in progress, if any. It never rejects. */
   #handover: Promise<unknown> | null = null;
 
   constructor(instance: FleetInstance, definition: FleetDefinition, how: Options, start: Start, onClosed: () => void) {
@@ -93,7 +96,7 @@ class RunningSlot {
     }
   }
 
-  /** If the new definition does not open, the old one runs again. */
+  /** Drains the current instance and starts the new definition. If that fails to open, the old one is restarted. */
   async #replace(definition: FleetDefinition, how: Options): Promise<void> {
     await this.#instance.fleet.drain();
     try {
@@ -131,7 +134,7 @@ class RunningSlot {
     return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;
   }
 
-  /** A copy of a part of the fleet, whose methods go to the instance that runs when they are called. */
+  /** Creates a proxy for a part of the fleet, whose methods forward to the instance that is running when they are called. */
   #forwarding<T extends object>(part: (fleet: RunningFleet) => T): T {
     const entries = Object.entries(part(this.#instance.fleet)).map(([name, value]: [string, unknown]) => {
       const mayRepeat = READS.has(name) ? always : undefined;
@@ -143,7 +146,10 @@ class RunningSlot {
     return Object.fromEntries(entries) as T;
   }
 
-  /** Waits for a handover that is under way. `mayRepeat`: whether a use that a later one has cut short is made again. */
+  /**
+   * Calls `use` with the current instance, after any handover in progress. If a later handover interrupts the call, `mayRepeat`
+   * decides whether it is retried.
+   */
   #use<T>(use: (fleet: RunningFleet) => Promise<T>, mayRepeat?: (error: ClosedError) => boolean): Promise<T> {
     if (this.#handover !== null) return this.#handover.then(() => this.#use(use, mayRepeat));
     const instance = this.#instance;
@@ -160,7 +166,8 @@ class RunningSlot {
   }
 
   async #call(args: readonly unknown[]): Promise<unknown> {
-    // An instance's own `call` is quicker than these two steps, but does not tell the id with which to continue.
+    // Where hot reloads are unlikely, use the instance's own `call`. It is faster than `send` and `result`, but does not return
+    // the id that is needed to resume after a handover.
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
       const how = args[2];
       const hasKey = typeof how === 'string' || (getField(how, 'key') ?? getField(how, 'id')) !== undefined;
@@ -171,7 +178,7 @@ class RunningSlot {
   }
 
   #stream(id: string, options: StreamOptions | undefined): MessageStream {
-    this.#instance.fleet.stream(id, options); // checks the arguments, and reads nothing yet
+    this.#instance.fleet.stream(id, options); // only validates the arguments; a stream reads nothing until it is iterated
     const given = { ...options };
     return resumedStream((after = given.after) =>
       this.#use(async (one) => {
@@ -201,7 +208,7 @@ function always(): boolean {
   return true;
 }
 
-/** The input was certainly not stored. */
+/** Whether the error proves that the input was not stored, so that sending it again is safe. */
 function isRefusal(error: ClosedError): boolean {
   return error.message.endsWith('accepts no more inputs');
 }

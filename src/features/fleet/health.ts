@@ -12,7 +12,7 @@ export interface Monitored {
   readiness(): Promise<Readiness>;
 }
 
-/** Answers `/metrics`, `/healthz` and `/readyz`, behind the guard of its server. */
+/** Creates the listener for `/metrics`, `/healthz` and `/readyz`. Access control is left to the server that mounts it. */
 export function fleetProbes(fleet: Monitored): RequestListener {
   return (request, response) => {
     const answer = async (): Promise<void> => {
@@ -28,7 +28,7 @@ export function fleetProbes(fleet: Monitored): RequestListener {
       )
         refuseInJson(response, 404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
     };
-    // Anyone may ask, so the cause stays here.
+    // These endpoints may be unauthenticated, so the response does not reveal the cause.
     answer().catch(() => refuseInJson(response, 503, 'the fleet cannot report its state now'));
   };
 }

@@ -9,7 +9,7 @@ import type { FleetDefinition } from './types.ts';
 
 const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 
-/** A contract's type, or the name in it. */
+/** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
 type NameOf<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
 type Named<C extends Contract, N> = C extends unknown ? (N extends NameOf<C> ? C : never) : never;
 type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
@@ -19,7 +19,7 @@ type Result<C> = C extends Contract<unknown, infer R> ? R : never;
 export interface PendingApproval {
   /** For `approve` and `reject`. */
   readonly id: string;
-  /** The id of the input that it goes back to. */
+  /** The id of the input message that led to it. */
   readonly correlation: string;
   /** Why it needs approval. */
   readonly reason: string;
@@ -54,9 +54,9 @@ export interface HttpClient<C extends Contract = Contract> extends Pick<MessageM
   cancel(id: string): Promise<boolean>;
   /** What waits for approval, oldest first. */
   approvals(): Promise<readonly PendingApproval[]>;
-  /** Releases what waits for approval, in the name of the token's holder. */
+  /** Approves a pending request, in the name of the token's holder. */
   approve(approvalId: string, options?: { readonly comment?: string }): Promise<void>;
-  /** Rejects it, with a reason. */
+  /** Rejects a pending request, with a reason. */
   reject(approvalId: string, options: { readonly comment: string }): Promise<void>;
 }
 
@@ -107,7 +107,7 @@ export function createClient(options: ClientOptions): HttpClient {
   const client: HttpClient = {
     async send(contract, data, how = {}) {
       const { key, traceparent, tracestate, at: time, ...others } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
-      // The server refuses unknown options.
+      // Unknown options are passed on, and the server rejects them.
       const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
       const body = { ...rest, contract, data: copyJson(data, contract), defaultKey: randomKey() };
       const { id } = await http.json<Outcome>({
@@ -137,7 +137,7 @@ export function createClient(options: ClientOptions): HttpClient {
     cancel: async (id) => ifOpen({ path: at(id, '/cancel'), body: {} }),
     describe: async (id) => http.json({ path: at(id) }),
     async find({ attributes, ...query }) {
-      // An attribute that is left out by mistake must not widen the search, so the server gets a null and refuses it.
+      // An attribute that is `undefined` by mistake must not widen the search, so it is sent as null, which the server rejects.
       const json = JSON.stringify(attributes, (_, value: unknown) => value ?? null);
       const { items, next } = await http.json<Page<MessageInfo>>({
         path: `${base}/search`,
@@ -185,7 +185,7 @@ function checkClientOptions(options: Partial<ClientOptions> = {}): void {
   if (problem) throw new InvalidOptionError(`createClient: ${problem}`);
 }
 
-/** `fetch` would resolve a segment of dots, and so reach another route. */
+/** Encodes one segment of a URL path. It rejects `.` and `..`, which `fetch` would resolve to another route. */
 function segment(word: string): string {
   if (typeof word === 'string' && !/^\.{0,2}$/.test(word) && word.isWellFormed()) return encodeURIComponent(word);
   throw new InvalidOptionError(`${JSON.stringify(word)} cannot be an id or a name in a URL`);
@@ -195,10 +195,10 @@ function keyHeader(key: string | undefined): Readonly<Record<string, string>> {
   if (key === undefined) return {};
   if (!/^[ -~]+$/.test(key))
     throw new InvalidOptionError('over HTTP, an idempotency key must be printable ASCII: pass it as "id" instead');
-  return { 'idempotency-key': `"${key}"` }; // the quotes keep spaces at its ends
+  return { 'idempotency-key': `"${key}"` }; // the quotes preserve leading and trailing spaces
 }
 
-/** A page that is not served over HTTPS has no `randomUUID`. */
+/** Avoids `crypto.randomUUID`, which browsers offer only to pages served over HTTPS. */
 function randomKey(): string {
   return crypto.getRandomValues(new Uint32Array(4)).join('-');
 }

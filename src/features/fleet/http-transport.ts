@@ -1,4 +1,7 @@
-/** The requests of `createClient`, repeated while the server or the fleet is away. It uses no API of Node. */
+/**
+ * The HTTP transport of `createClient`: JSON requests and server-sent events, retried while the server or the fleet is
+ * unavailable. It uses no API of Node, so it also runs in browsers.
+ */
 import {
   CancelledError,
   ClosedError,
@@ -12,7 +15,7 @@ import {
 
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 2_000;
-const SILENCE_MS = 45_000; // the server answers, or sends a heartbeat, within 30 seconds
+const SILENCE_MS = 45_000; // the idle timeout; the server answers or sends a heartbeat within 30 seconds
 const TEMPORARY = new Set([429, 502, 503, 504]);
 
 /** The options of `createClient`. */
@@ -30,10 +33,10 @@ export interface ClientOptions {
 }
 
 export interface Call {
-  /** Below `/api/v1`. */
+  /** The path below `/api/v1`. */
   readonly path: string;
   readonly query?: Readonly<Record<string, string | number | undefined>>;
-  /** With one, it is a POST. */
+  /** A call with a body is a POST, and any other a GET. */
   readonly body?: object;
   readonly headers?: Readonly<Record<string, string | undefined>>;
   readonly signal?: AbortSignal | undefined;
@@ -53,7 +56,7 @@ export class Transport {
     this.#options = { ...options };
   }
 
-  /** The call must be safe to repeat. */
+  /** Makes a request with retries, and parses the response. The call must be idempotent. */
   async json<T>(call: Call): Promise<T> {
     for (const retries = this.#retries(call); ;) {
       try {
@@ -68,7 +71,9 @@ export class Transport {
     }
   }
 
-  /** The data of server-sent events, resumed after the last id until the caller stops reading. */
+  /**
+   * Yields the data of server-sent events. After a disconnect it resumes from the last event id, until the caller stops reading.
+   */
   async *events<T>(call: Call): AsyncGenerator<T> {
     let lastId: string | undefined;
     for (let retries = this.#retries(call); ;) {
@@ -95,7 +100,10 @@ export class Transport {
     }
   }
 
-  /** The function pauses after a temporary error, and throws any other, or one that has lasted too long. */
+  /**
+   * Returns an error handler for a retry loop. It backs off after a temporary error, and rethrows any other error, or one that
+   * has lasted longer than `retryMs`.
+   */
   #retries({ signal }: Call): (error: unknown) => Promise<void> {
     let [deadline, pauseMs] = [Infinity, PAUSE_MS];
     return async (error) => {
@@ -108,7 +116,7 @@ export class Transport {
     };
   }
 
-  /** One request, whose body is read only as fast as the caller. */
+  /** Makes one request, and yields the response body only as fast as the caller reads it. */
   async *#text({ path, query = {}, body, headers, signal }: Call): AsyncGenerator<string> {
     const { url, token, fetch: send = fetch } = this.#options;
     const bearer = typeof token === 'function' ? await token() : token;
@@ -169,7 +177,7 @@ function parse(text: string): unknown {
   }
 }
 
-/** A proxy answers in a format of its own. */
+/** Parses an error response. It may come from a proxy, in a format other than Skein's. */
 function problemOf(status: number, text: string): Problem {
   const problem = text.startsWith('{"status":') ? (parse(text) as Problem) : null;
   if (problem?.code !== undefined) return problem;

@@ -1,4 +1,7 @@
-/** The settings that all nodes of a fleet share. The first node stores them. */
+/**
+ * The settings that all nodes of a clustered fleet share: the number of partitions and the lease period. The first node stores
+ * them in PostgreSQL.
+ */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../runtime/postgres/index.ts';
@@ -14,7 +17,10 @@ export interface WantedSettings {
   readonly leaseMs?: number | undefined;
 }
 
-/** Creates the fleet if it is new. Its lease period changes only while no node is up, and its number of partitions never. */
+/**
+ * Creates the fleet if it is new, and returns its settings. The lease period can change only while no node is up, and the number
+ * of partitions never.
+ */
 export async function settleFleet(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
   await migrateCluster(database);
   return database.transaction(async (transaction) => {
@@ -33,6 +39,7 @@ export async function settleFleet(database: Database, name: string, wanted: Want
   });
 }
 
+/** Describes how the requested settings conflict with the stored ones, or returns null if they do not. */
 export function disagreement(stored: FleetSettings, { partitions, leaseMs }: WantedSettings, hasNodes: boolean): string | null {
   if (partitions !== undefined && partitions !== stored.partitions)
     return `the fleet ${stored.name} was created with ${stored.partitions} partitions, not ${partitions}, and their number is fixed: leave out --partitions`;
@@ -41,13 +48,13 @@ export function disagreement(stored: FleetSettings, { partitions, leaseMs }: Wan
   return null;
 }
 
-/** The fleets of a database, by name. Creates nothing. */
+/** Lists the fleets of a database, sorted by name. It creates no tables. */
 export async function storedFleets(database: Queryable): Promise<readonly FleetSettings[]> {
   const exists = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'cluster_fleet'");
   return exists.length === 0 ? [] : database.query<FleetSettings>(`SELECT ${COLUMNS} FROM skein.cluster_fleet ORDER BY name`);
 }
 
-/** Without a name, the database must hold exactly one fleet. */
+/** Returns the settings of a fleet. Without a name, the database must contain exactly one fleet. */
 export async function findStoredFleet(database: Database, name: string | undefined): Promise<FleetSettings> {
   const all = await storedFleets(database);
   const found = all.filter((one) => name === undefined || one.name === name);
@@ -57,6 +64,6 @@ export async function findStoredFleet(database: Database, name: string | undefin
     const what = all.length === 0 ? `${where} holds no fleet` : `${where} holds no fleet ${name}, only ${names}`;
     throw new SkeinError('not-running', what, { retryable: true });
   }
-  await migrateCluster(database); // refuses the tables of a newer version
+  await migrateCluster(database); // throws if the tables are from a newer version of Skein
   return found[0]!;
 }

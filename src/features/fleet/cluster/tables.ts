@@ -1,4 +1,7 @@
-/** The tables of the fleets, their rosters, leases and regions. A lease is valid while the node of its session has not expired. */
+/**
+ * The PostgreSQL schema of a cluster: its fleets, their nodes, the leases on their partitions (`host`), and their regions. A
+ * lease names a node's session, and is valid until that node's row expires.
+ */
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 
 const STEPS = [

@@ -1,4 +1,7 @@
-/** One stay of a logical host on this node: from acquiring its lease, through opening and closing it, to releasing the lease. */
+/**
+ * A tenancy is one period in which a cluster node owns a host (a partition of the fleet): it acquires the host's lease, opens the
+ * host, and closes it again. The caller releases the lease afterwards.
+ */
 import { setMaxListeners } from 'node:events';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
@@ -8,7 +11,14 @@ import { unlessAborted } from '../abort.ts';
 import type { Inheritance, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 
-/** `missed`: it was not opened, for a reason that passes. `refused`: it could not be opened. `failed`: it stopped by itself. */
+/**
+ * How a tenancy ended:
+ * - `missed`: the host was not opened, for a transient reason.
+ * - `lost`: the node lost its lease.
+ * - `released`: the host was closed on purpose.
+ * - `refused`: the host could not be opened.
+ * - `failed`: the host stopped by itself.
+ */
 export type Ending =
   | { readonly kind: 'missed' | 'lost' | 'released' }
   | { readonly kind: 'refused' | 'failed'; readonly error: unknown };
@@ -19,7 +29,7 @@ export interface TenancyOptions {
   readonly fleet: string;
   readonly leases: Leases;
   hasLease(): boolean;
-  /** Runs `task` when no other task that was given to it on this node is running. */
+  /** Runs `task` under a mutex that all tenancies of this node share. */
   inTurn<T>(task: () => Promise<T>): Promise<T>;
   onOpened(host: string): void;
   onNotice(detail: string): void;
@@ -32,7 +42,7 @@ export class Tenancy {
   readonly ended: Promise<Ending>;
   /** `performance.now()` after the lease was acquired. */
   acquiredAt: number = Infinity;
-  /** The handlers that a drain had to abort. */
+  /** The number of handlers that a drain had to abort. */
   unfinished = 0;
   readonly #host: LeasedHost;
   readonly #options: TenancyOptions;
@@ -50,12 +60,12 @@ export class Tenancy {
     this.opened = this.#opening.promise.then<unknown>((held) => held ?? this.ended);
   }
 
-  /** Null unless the host is open. */
+  /** The host's control commands, or null unless it is open. */
   get commands(): HostCommands | null {
     return this.#isOpen && !this.#lost.signal.aborted ? this.#commands : null;
   }
 
-  /** Lets running handlers finish, for at most the shortest time that any call has given. */
+  /** Lets running handlers finish, and then closes the host. If it is called several times, the shortest timeout applies. */
   drain(timeoutMs: number): void {
     void this.#opening.promise
       .then(async (held) => {
@@ -70,7 +80,7 @@ export class Tenancy {
     this.#ending.resolve({ kind: 'released' });
   }
 
-  /** Commits that were not sent yet fail at once, so nothing more starts. */
+  /** Ends the tenancy immediately. Commits that were not sent yet fail, so no more work starts. */
   lose(ending: Ending = { kind: 'lost' }): void {
     this.#ending.resolve(ending);
     this.#lost.abort();
@@ -80,7 +90,7 @@ export class Tenancy {
     const { name } = this.#host;
     let held: HeldHost | null = null;
     try {
-      const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports the database
+      const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports database failures
       if (acquired === null || this.#lost.signal.aborted) return { kind: 'missed' };
       this.acquiredAt = performance.now();
       held = await this.#host.open(this.#lease(acquired));
@@ -128,9 +138,9 @@ export class Tenancy {
           lost.throwIfAborted();
           await mark(true);
           try {
-            return await unlessAborted(run(), lost); // a handler that ignores its signal must not keep the turn
+            return await unlessAborted(run(), lost); // a handler that ignores its abort signal must not keep the mutex
           } finally {
-            await mark(false).catch(() => {}); // the lease is lost
+            await mark(false).catch(() => {}); // fails only if the lease is lost
           }
         }),
       failed: (error) => this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),

@@ -1,4 +1,8 @@
-/** What the parts of a clustered fleet see of the cluster: a link to it, and on a node also that node's leases. */
+/**
+ * The interfaces through which the parts of a clustered fleet use the cluster. A cluster is a set of nodes (processes) that share
+ * a PostgreSQL database. The roster is its table of nodes. A logical host, usually a partition of the fleet, is open on the one
+ * node that has its lease.
+ */
 import type { HostBackend } from '../../../platform/host-backend.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { NatsPlace } from '../../../core/ports/index.ts';
@@ -8,7 +12,7 @@ import type { Database } from '../../../runtime/postgres/index.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import type { SecurityOptions } from './security/options.ts';
 
-/** How a process reaches a cluster. Both values may hold passwords. */
+/** How a process reaches a cluster. `store` (the PostgreSQL URL) and `nats` may contain passwords. */
 export interface ClusterAddress {
   readonly store: string;
   readonly nats?: string | NatsPlace | undefined;
@@ -18,9 +22,9 @@ export interface ClusterAddress {
 /** What is stored when a fleet is created in the database. */
 export interface FleetSettings {
   readonly name: string;
-  /** Random. It keeps fleets of the same name in different databases apart on one NATS server. */
+  /** A random id. It separates fleets of the same name that use different databases but one NATS server. */
   readonly id: string;
-  /** Without those that were added for a new placement: see `partitionCount`. */
+  /** The initial number of partitions. It excludes those that were added later for a new placement; see `partitionCount`. */
   readonly partitions: number;
   readonly leaseMs: number;
 }
@@ -28,28 +32,28 @@ export interface FleetSettings {
 /** A row of the roster. A node that stopped cleanly has none. */
 export interface NodeInfo {
   readonly name: string;
-  /** Random for each start of the node. */
+  /** A random id for this process lifetime of the node. */
   readonly session: string;
-  /** `dead`: its lease has expired. */
+  /** A node is `dead` once its lease has expired. */
   readonly state: 'up' | 'draining' | 'dead';
   readonly labels: Labels;
-  /** From its certificate, if that has one. */
+  /** The SPIFFE id in its certificate, if there is one. */
   readonly spiffeId?: string;
   readonly machine: string;
   readonly home: string;
   readonly pid: number;
-  /** `none`: it was started without NATS. `down`: it has been disconnected for a lease period. */
+  /** `none` if it was started without NATS, and `down` if it has been disconnected for half a lease period. */
   readonly nats: 'none' | 'up' | 'down';
-  /** Present while it runs a sector coordinator of the mesh. */
+  /** Present while it runs a sector coordinator, the part of the mesh that manages the node's members. */
   readonly isSector?: true;
-  /** Absent on a node of Skein 0.2.0. */
+  /** Whether it supports partitions that were added after the fleet was created. Absent on a node of Skein 0.2.0. */
   readonly seesAddedPartitions?: true;
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
   readonly expiresAt: number;
-  /** The logical hosts that it is willing to hold. */
+  /** The logical hosts that it is willing to own. */
   readonly accepts: readonly string[];
-  /** Why it does not hold the others, by host. */
+  /** Why it refuses the other hosts, by host. */
   readonly refuses: Readonly<Record<string, string>>;
 }
 
@@ -67,13 +71,13 @@ export interface AskOptions {
   readonly signal?: AbortSignal;
 }
 
-/** A connection to a cluster. A node is one; the CLI and `connectFleet` have one without leases. */
+/** A connection to a cluster. Every node is one, and the CLI and `connectFleet` use one that takes no leases. */
 export interface ClusterLink {
   readonly database: Database;
   readonly fleet: FleetSettings;
-  /** The roster as it is now, by name, including dead nodes. */
+  /** Reads the current roster, sorted by name and including dead nodes. */
   nodes(): Promise<readonly NodeInfo[]>;
-  /** For stored data; null if the fleet is not encrypted. Throws with the code `key-missing` or `key-wrong`. */
+  /** The cipher for stored data, or null if the fleet is not encrypted. Throws with the code `key-missing` or `key-wrong`. */
   cipher(): Promise<StoreCipher | null>;
   /** Every logical host of the fleet, with its present owner. */
   owners(): Promise<readonly HostOwner[]>;
@@ -93,15 +97,18 @@ export interface ClusterNode extends Omit<ClusterLink, 'close'> {
   readonly session: string;
   readonly home: string;
   readonly labels: Labels;
-  /** The one connection that renews the lease, which commits cannot hold up. Only for short queries. */
+  /** The dedicated connection that renews the lease, so that commits cannot delay it. Use it only for short queries. */
   readonly heartbeatDatabase: Database;
-  /** False from shortly before the lease can have expired until it is renewed. Reads a monotonic clock, so it is right after a pause. */
+  /**
+   * False from shortly before the lease can expire until it is renewed. It reads a monotonic clock, so it is correct right after
+   * a process pause.
+   */
   readonly hasLease: boolean;
   /** The roster and the owners as of the last renewal. */
   readonly view: ClusterView;
   /** Adds commands for `ask({ node })`. Returns the function that removes them. */
   serve(commands: HostCommands): () => void;
-  /** Offers to hold these logical hosts. Resolves once those that are free and fall to this node have been opened. */
+  /** Offers to own these logical hosts. Resolves once those that are free and assigned to this node have been opened. */
   hold(hosts: readonly LeasedHost[]): Promise<void>;
   /** Calls `listener` after each renewal of the lease. Returns the function that stops it. */
   onRenewed(listener: (view: ClusterView) => void): () => void;
@@ -125,7 +132,7 @@ export interface NodeMonitor {
   notReady?(): readonly string[];
   /** Why it is degraded. */
   degraded?(): readonly string[];
-  /** `labels` is empty, or in braces as Prometheus writes it. */
+  /** Extra metrics. `labels` is empty, or a label set in braces as Prometheus writes it. */
   metrics?(): readonly { readonly metric: string; readonly labels: string; readonly value: number }[];
 }
 
@@ -133,7 +140,7 @@ export interface NodeMonitor {
 export interface LeasedHost {
   /** `partitionHost(fleet, n)` for a partition. */
   readonly name: string;
-  /** Only a node with all of these labels holds it. */
+  /** Only a node with all of these labels may own it. */
   readonly labels?: Labels;
   /**
    * Called each time this node gets the lease. An error with the code `busy` is retried. After any other, the node reports it and
@@ -147,13 +154,15 @@ export interface HostLease {
   readonly backend: HostBackend;
   /** Aborted when the lease is lost, and after the host has closed. */
   readonly lost: AbortSignal;
-  /** Whether another process had the lease and did not release it. If not, no crash has interrupted the host's handlers. */
+  /** Whether another process had the lease and did not release it. If false, no crash has interrupted the host's handlers. */
   readonly wasAbandoned: boolean;
-  /** Whether the previous holder ended inside `isolate`. Only then may its end count against a message of this host. */
+  /** Whether the previous owner died inside `isolate`. Only then can the crash be blamed on a message of this host. */
   readonly wasIsolating: boolean;
   /** Runs the handler of a message that is suspected of killing the process. The node runs one at a time over all its hosts. */
   isolate<T>(run: () => Promise<T>): Promise<T>;
-  /** Whether the lease holds at this instant. After a pause of the process, other timers may run before the one that aborts `lost`. */
+  /**
+   * Whether the lease is valid at this instant. After a process pause, other timers may fire before the one that aborts `lost`.
+   */
   isHeld(): boolean;
   /** Call it if the host has stopped by itself. The node closes it, and it is opened again here or elsewhere. */
   failed(error: Error): void;
@@ -171,10 +180,10 @@ export interface NodePlugin {
   close(): void | Promise<void>;
 }
 
-/** Authenticates and encrypts what crosses NATS. A sealed message may be delivered more than once. */
+/** Encrypts and authenticates ("seals") the messages that cross NATS. A message may be delivered more than once. */
 export interface MessageSeal {
-  /** `context` names the direction and the request. Both sides compute it, so it can be associated data. */
+  /** `context` identifies the direction and the request. Both sides compute it, so it can serve as associated data. */
   seal(message: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
-  /** Throws to refuse the message. The sender of a request gets the error's text. */
+  /** Decrypts a message, or throws to reject it. The sender of a request gets the error's text. */
   open(sealed: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
 }

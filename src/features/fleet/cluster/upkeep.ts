@@ -1,4 +1,7 @@
-/** Lets agents remove what they have left on this node, such as the files of work that has since moved to another. */
+/**
+ * Periodically calls the `tidyNode` hook of each agent on a cluster node. With it, an agent removes what it has left on this
+ * node, such as the files of work that has moved to another node.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';

@@ -1,4 +1,7 @@
-/** Erases and exports users in a cluster. Each partition and each node does its own part, because regions have their own databases. */
+/**
+ * Erases and exports a user's data in a cluster. Each partition and each node does its own part, because regions have their own
+ * databases.
+ */
 import { dirname } from 'node:path';
 import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
@@ -51,7 +54,10 @@ export function startUsers(
   return {
     close,
     methods: userMethods(holders),
-    /** The erasures that this node has missed, and then those that the database has lost. Its memory follows by itself. */
+    /**
+     * First applies to this node's files the erasures that it missed while it was down. Then repeats those that this node has on
+     * record but the database has lost, as after a restore. The node's memory replica catches up by itself.
+     */
     async catchUp() {
       const warn = (detail: string): void => node.report('warn', detail);
       try {

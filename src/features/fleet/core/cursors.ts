@@ -4,9 +4,12 @@ import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../c
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export const CURSOR_ROOM = 'subscriptions';
-const CURSORS_MAX = 1_024; // each is a record that is read when the fleet opens
+const CURSORS_MAX = 1_024; // bounded, because every cursor is loaded when the fleet opens
 
-/** `advance` never moves a cursor back, so a late acknowledgement does no harm. `set` does. */
+/**
+ * Moves the cursor `name` to the output number `after`. `advance` never moves it back, so a late acknowledgement is harmless;
+ * `set` may.
+ */
 export interface CursorMove {
   readonly name: string;
   readonly after: number;

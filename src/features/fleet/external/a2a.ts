@@ -1,4 +1,6 @@
-/** An agent that is served over the Agent2Agent protocol, through the client of the official SDK. */
+/**
+ * A handler that delegates messages to a remote agent over the Agent2Agent (A2A) protocol, with the client of the official SDK.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
@@ -56,7 +58,7 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   });
 }
 
-/** Cancellations under way, which a closing fleet waits for. */
+/** Task cancellations in flight, by agent. A closing fleet waits for them. */
 const cancelling = new WeakMap<AgentContext['runtime'], Set<Promise<unknown>>>();
 
 class RemoteAgent {
@@ -76,7 +78,10 @@ class RemoteAgent {
     ctx.runtime.onClose(async () => void (await Promise.all(pending)));
   }
 
-  /** Null if this round's task, which an earlier attempt started, is cancelled or gone. */
+  /**
+   * Sends the prompt as a durable step and waits for the answer. Returns null if this round's task, which an earlier attempt
+   * started, was cancelled or no longer exists.
+   */
   async ask(prompt: unknown, round: number): Promise<Content | null> {
     const { signal, runtime } = this.#ctx;
     let fresh: Task | null = null;
@@ -91,7 +96,7 @@ class RemoteAgent {
       const pending = cancelling.get(runtime)!;
       const done: Promise<unknown> = this.#client
         .cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, { signal: AbortSignal.timeout(CANCEL_MS) })
-        .catch(() => {}) // the next attempt follows the task if it is still running
+        .catch(() => {}) // if the cancellation fails, the next attempt follows the task that is still running
         .finally(() => pending.delete(done));
       pending.add(done);
     };
@@ -128,7 +133,7 @@ class RemoteAgent {
     const isRunning = (task: Task | null): boolean =>
       task?.status?.state === TaskState.TASK_STATE_SUBMITTED ||
       task?.status?.state === TaskState.TASK_STATE_WORKING ||
-      // A fleet behind `skein a2a` continues by itself once a person has decided.
+      // A fleet that `skein a2a` serves reports a pending approval this way, and continues by itself once a person has decided.
       (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
     let task = fresh ?? (await this.#read(id));
     if (fresh === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
@@ -175,7 +180,7 @@ function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal):
     const signal = init.signal ?? attemptSignal;
     const answered = await request(url, { ...init, headers, signal });
     const { response, body } = answered;
-    // The SDK reads the error of a call from these; REST answers 404 for an unknown task.
+    // Pass these on, because the SDK parses a call's error from the body. The REST transport answers 404 for an unknown task.
     const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
     if (!response.ok && !isProtocolError) throw await failureOf(url, answered, signal);
     return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });
@@ -195,7 +200,9 @@ function contentOf(parts: readonly Part[]): Content {
   return data === undefined ? { text } : { data, text };
 }
 
-/** Text counts as JSON, as a string or as `{ text }`: whichever the contract accepts. */
+/**
+ * Picks the answer from a reply. Text is interpreted as JSON, as a string or as `{ text }`, whichever the contract accepts first.
+ */
 function answerOf({ data, text }: Content, ctx: AgentContext): unknown {
   if (data !== undefined || text === '') return data;
   const readings: unknown[] = [text, { text }];

@@ -1,4 +1,7 @@
-/** What all external handlers share: their type, the metadata that they pass on, and how an answer becomes a result or messages. */
+/**
+ * Shared code of the external handlers (`command`, `worker`, `http`, `a2a`), which pass a message to another program: their type,
+ * the metadata that they send, and how the program's answer becomes a result or emitted messages.
+ */
 import {
   describeValue,
   InvalidDataError,
@@ -17,7 +20,10 @@ const EXCERPT_CHARS_MAX = 500;
 /** A handler for `agent()` that passes each message to another program. The agent's contracts check what comes back. */
 export type ExternalHandler = <State, Result>(data: unknown, ctx: AgentContext<State>) => Promise<Result>;
 
-/** `handle` must be an async function: that gives the agent the default concurrency for slow work. */
+/**
+ * Types a function as an external handler. `handle` must be an async function, which gives the agent the default concurrency for
+ * slow work.
+ */
 export function external(handle: (data: unknown, ctx: AgentContext) => Promise<unknown>): ExternalHandler {
   return handle as ExternalHandler;
 }
@@ -64,7 +70,7 @@ export function expectsAnswer(ctx: AgentContext): boolean {
   return resultOf(ctx) !== null || outputsOf(ctx).length > 0;
 }
 
-/** An empty text is no answer. `who` names the other program in errors. */
+/** Parses an answer as JSON. Blank output means no answer. `who` names the other program in errors. */
 export function parseAnswer(who: string, bytes: Uint8Array): unknown {
   let text = '';
   try {
@@ -76,8 +82,8 @@ export function parseAnswer(who: string, bytes: Uint8Array): unknown {
 }
 
 /**
- * The answer to an offered contract is its result. Any other is emitted: as the agent's only output, or, if it has several, as the
- * `{ contract, data }` objects that it consists of.
+ * Applies the program's answer. For an offered contract, the answer is returned as the result. Otherwise it is emitted: as the
+ * agent's only output or, if the agent has several, as one or more `{ contract, data }` objects.
  */
 export function applyAnswer(who: string, answer: unknown, ctx: AgentContext): unknown {
   if (resultOf(ctx) !== null) return checkResult(who, answer, ctx);
@@ -111,7 +117,10 @@ export function contractAmong(contracts: readonly Contract[], type: unknown, did
   throw new NonRetryableError(`${did} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`);
 }
 
-/** Another attempt would repeat the program's side effects only to get the same invalid answer. */
+/**
+ * Runs `act`, and makes a validation error non-retryable. Another attempt would repeat the program's side effects only to get the
+ * same invalid answer.
+ */
 export function finalIfInvalid<T>(act: () => T): T {
   try {
     return act();

@@ -1,10 +1,10 @@
-/** An agent that is a program, started once for each message. */
+/** A handler that runs an external program once for each message. */
 import { checkOptions, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, metadataOf, parseAnswer } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, specOf, startProgram } from './programs.ts';
 
-const EX_DATAERR = 65; // sysexits.h
+const EX_DATAERR = 65; // "input data was incorrect" in sysexits.h
 
 /** The options of `command`. */
 export type CommandOptions = ProgramOptions;

@@ -1,4 +1,7 @@
-/** HTTP requests on behalf of an agent: its metadata as headers, a bounded response, and failures sorted into retryable and final. */
+/**
+ * Makes the HTTP requests of the `http` and `a2a` handlers. It sends the message's metadata as headers, limits the size of the
+ * response, and classifies failures as retryable or final.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   checkArgument,
@@ -13,9 +16,12 @@ import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { excerpt, metadataOf } from './answer.ts';
 
-/** 409 is what a server answers while an earlier request with the same idempotency key is still running. */
+/**
+ * The 4xx statuses that are retried. A server answers 409 while an earlier request with the same idempotency key is still
+ * running.
+ */
 const RETRYABLE = new Set([408, 409, 425, 429]);
-const RETRY_AFTER_MS_MAX = 10_000; // the wait holds a concurrency slot and counts towards the timeout
+const RETRY_AFTER_MS_MAX = 10_000; // capped, because the wait occupies a concurrency slot and counts towards the timeout
 
 type HeaderValues = Readonly<Record<string, string>>;
 
@@ -29,7 +35,7 @@ export const ENDPOINT_RULES: OptionRules<EndpointOptions> = {
   headers: (value, name) => (typeof value === 'function' ? null : findInvalidHeader(value, name)),
 };
 
-/** Never quotes a value, which may be a credential. */
+/** Describes the first invalid header, or returns null. It never quotes a value, which may be a credential. */
 function findInvalidHeader(headers: unknown, name: string): string | null {
   if (is.object(headers, name) !== null || Symbol.iterator in (headers as object))
     return `"${name}" must be a plain object of strings`;
@@ -54,7 +60,7 @@ export function urlOf(owner: string, url: string | URL): URL {
   return parsed!;
 }
 
-/** Without the query, which may hold a credential. */
+/** Formats a URL for error messages, without the query, which may contain a credential. */
 export function nameOf({ origin, pathname }: URL): string {
   return origin + pathname;
 }

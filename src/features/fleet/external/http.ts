@@ -1,4 +1,4 @@
-/** An agent that is an HTTP endpoint. */
+/** A handler that passes each message to an HTTP endpoint. */
 import { checkOptions } from '../../../core/kernel/index.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
 import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';

@@ -1,9 +1,12 @@
-/** The options that `command` and `worker` share, and the processes that each agent has to end when its fleet closes. */
+/**
+ * Shared code of the `command` and `worker` handlers, which run external programs: their common options, and the tracking of each
+ * agent's processes so that they are stopped when the fleet closes.
+ */
 import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { Program, type ProgramSpec } from '../io/program.ts';
 
-/** Where and with what a program runs. */
+/** The working directory and the environment of a program. */
 export interface ProgramOptions {
   /** The working directory. Default: that of this process. */
   readonly cwd?: string | URL;
@@ -20,7 +23,7 @@ export const PROGRAM_RULES: OptionRules<ProgramOptions> = {
   env: is.recordOf(is.optional(aWord)),
 };
 
-/** A copy of the arguments, so that later changes to them have no effect. */
+/** Validates the arguments and copies them, so that later changes by the caller have no effect. */
 export function specOf(owner: string, argv: readonly string[], { cwd, env }: ProgramOptions): ProgramSpec {
   checkArgument(owner, 'argv', argv, is.rule("a list such as ['python3', 'agent.py'], which no shell interprets", Array.isArray));
   checkArgument(owner, 'argv', argv, is.listOf(aWord, 1));

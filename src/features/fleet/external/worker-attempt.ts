@@ -1,4 +1,8 @@
-/** One attempt at a message in a worker process: takes the worker's lines in order, applies them, and sends the replies. */
+/**
+ * Drives one attempt at a message in a worker, an external process that speaks a JSON-lines protocol. It processes the worker's
+ * lines in order. A line is either a notification (`emit`, `done`, ...) or a request (`step`, `sleep`, `call`, ...), which is
+ * made on the handler's context and answered with a `reply` line.
+ */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
@@ -16,7 +20,8 @@ import {
 import { type StartRequest, requestTable } from './worker-requests.ts';
 import { WorkerSteps } from './worker-steps.ts';
 
-const REQUESTS_MAX = 10_000; // unanswered, for one attempt
+const REQUESTS_MAX = 10_000; // the most unanswered requests of one attempt
+/** The line types that still apply after the attempt has ended. */
 const TAKEN_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error']);
 
 export class WorkerAttempt {
@@ -29,14 +34,14 @@ export class WorkerAttempt {
   /** The sequential requests of a concurrent worker, which start together at its next `flush`. */
   readonly #unflushed: Line[] = [];
   readonly #unanswered = new Set<unknown>();
-  /** The errors that requests were answered with. */
+  /** The errors that requests were answered with, by request number. */
   readonly #errors = new Map<unknown, unknown>();
   #end: { readonly result: unknown } | { readonly error: unknown } | null = null;
   #wake: (() => void) | null = null;
-  /** The worker may go on while it has open requests, and says when it no longer can. */
+  /** Whether the worker keeps running while it has open requests. Such a worker sends `idle` once it is blocked on replies. */
   #isConcurrent = false;
   #replies = 0;
-  /** Lets the attempt be suspended again. */
+  /** Releases the hold that keeps the attempt from being suspended; see `#hold`. */
   #release: (() => void) | null = null;
 
   constructor(who: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
@@ -47,7 +52,7 @@ export class WorkerAttempt {
     this.#requests = requestTable(who, ctx, calls, this.#steps);
   }
 
-  /** A step that has timed out is still at work, and may yet report its cost. */
+  /** Whether a step that has timed out is still running in the worker, and may yet report its cost. */
   get hasAbortedSteps(): boolean {
     return this.#steps.hasAborted;
   }
@@ -55,8 +60,9 @@ export class WorkerAttempt {
   /**
    * Settles with what the worker's handler returns or throws.
    *
-   * The engine matches an operation with its stored result by position if the handler visibly awaits the code that starts it, as it
-   * does this function, and otherwise by name. So sequential requests start here, and all others from a callback.
+   * On a replay, the engine matches an operation with its stored result by position if the handler directly awaits the code that
+   * starts it, as it does this function, and otherwise by name. Sequential requests therefore start in this loop, and all others
+   * from a callback.
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
@@ -99,7 +105,7 @@ export class WorkerAttempt {
     this.#wake?.();
   }
 
-  /** An invalid line fails the attempt. */
+  /** Runs `act`, and fails the attempt if it throws, as it does for an invalid line. */
   #guard(act: () => unknown): void {
     try {
       finalIfInvalid(act);
@@ -108,12 +114,12 @@ export class WorkerAttempt {
     }
   }
 
-  /** False if the line is a request. */
+  /** Applies a notification. Returns false if the line is a request instead. */
   #apply(line: Line): boolean {
     const ctx = this.#ctx;
     const { type, request } = line;
     if (type === 'done') this.#finish({ result: checkResult(this.#who, line['result'], ctx) });
-    // A worker that passes on the error of a request fails with that very error, as a function would.
+    // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
     else if (type === 'error') this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#who, line));
     else if (type === 'emit') emitFor(this.#who, line['contract'], line['data'], ctx);
     else if (type === 'state') ctx.setState(line['value'] ?? null);
@@ -136,7 +142,7 @@ export class WorkerAttempt {
     else run.within(spend);
   }
 
-  /** Returns a promise if the request starts later. */
+  /** Validates a request and starts it. Returns a promise if it starts later, from a callback. */
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
     if (!this.#requests.has(line.type))
@@ -150,7 +156,8 @@ export class WorkerAttempt {
     else if (line['sequential'] === true) this.#answer(line);
     else
       return new Promise((resolve) => {
-        // Only the first operation of a turn is matched by name, so each of a concurrent worker gets a turn of its own.
+        // Only the first operation in a turn of the event loop is matched by name, so each request of a concurrent worker gets
+        // its own turn.
         (this.#isConcurrent ? setImmediate : queueMicrotask)(() => {
           if (this.#end === null) this.#guard(() => this.#answer(line));
           resolve();
@@ -177,12 +184,16 @@ export class WorkerAttempt {
     );
   }
 
-  /** Otherwise one branch that waits would suspend the attempt while the next request of another is still on its way. */
+  /**
+   * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise one waiting branch of the worker would
+   * suspend it while another branch's next request is still in transit.
+   */
   #hold(): void {
     if (this.#isConcurrent && this.#release === null && this.#end === null)
       void this.#ctx.busy(new Promise<void>((resolve) => (this.#release = resolve)));
   }
 
+  /** Releases the hold, unless the worker had not yet seen every reply when it reported `idle`. */
   #noteIdle(replies: unknown): void {
     if (replies !== this.#replies) return;
     this.#release?.();

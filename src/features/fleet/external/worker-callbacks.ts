@@ -1,4 +1,7 @@
-/** The callbacks of one attempt in a worker, which asks for their address and their result in separate requests. */
+/**
+ * Tracks the callbacks (`ctx.callback`) of one attempt in an external worker process. The worker creates a callback with one
+ * request, and waits for its result with another.
+ */
 import { describeValue, messageOf } from '../../../core/kernel/index.ts';
 import { keepAwaited } from '../../flow/promise-graph.ts';
 import { NonRetryableError } from '../../flow/open.ts';
@@ -8,7 +11,7 @@ import { type Line, pickFields } from './worker-line.ts';
 export class WorkerCallbacks {
   readonly #who: string;
   readonly #ctx: AgentContext;
-  /** By token. */
+  /** The pending results, by callback token. */
   readonly #results = new Map<unknown, Promise<unknown>>();
 
   constructor(who: string, ctx: AgentContext) {
@@ -23,7 +26,8 @@ export class WorkerCallbacks {
     try {
       return { token, url: made.url };
     } catch (error) {
-      return { token, url: null, urlProblem: messageOf(error) }; // the token is enough for an application's own route
+      // No public URL is configured; the token suffices if the application serves its own route.
+      return { token, url: null, urlProblem: messageOf(error) };
     }
   }
 

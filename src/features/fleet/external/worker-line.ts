@@ -1,10 +1,13 @@
-/** The lines of the agent protocol, and the errors that they carry in both directions. */
+/**
+ * The JSON-lines protocol between a fleet and an external worker process: its version, the type of a line, and the conversion of
+ * errors in both directions.
+ */
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { excerpt } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;
-/** Counts the additions to the version, which a worker may ignore. */
+/** Counts the backward-compatible additions to this version of the protocol. A worker may ignore it. */
 export const PROTOCOL_REVISION = 2;
 
 /** A line of the protocol. Only `type` and `id` have been checked. */

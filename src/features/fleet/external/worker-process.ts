@@ -1,4 +1,7 @@
-/** A worker process and the attempts that it is handling: frames its lines, routes them, and enforces cancellation. */
+/**
+ * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
+ * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
+ */
 import { messageOf, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
@@ -10,7 +13,8 @@ import { startProgram } from './programs.ts';
 import { WorkerAttempt } from './worker-attempt.ts';
 import type { Line } from './worker-line.ts';
 
-const LINE_BYTES_MAX = 3 * PAYLOAD_BYTES_MAX; // many JSON encoders escape everything that is not ASCII
+// Three times the payload limit, because many JSON encoders escape everything that is not ASCII.
+const LINE_BYTES_MAX = 3 * PAYLOAD_BYTES_MAX;
 
 export interface WorkerSpec extends ProgramSpec {
   readonly calls: readonly Contract[];
@@ -27,11 +31,11 @@ export class WorkerProcess {
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
   readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
-  /** Attempts that have ended, with a step that has timed out and is still at work. */
+  /** Attempts that have ended, but have a timed-out step that is still running in the worker. */
   readonly #lingering = new Map<string, WorkerAttempt>();
   readonly #framer = new LineFramer(LINE_BYTES_MAX);
   #count = 0;
-  /** Why it was killed. */
+  /** Why the process was killed, or null if it was not. */
   #violation: string | null = null;
   #stopsWhenIdle = false;
 

@@ -1,4 +1,7 @@
-/** The requests of a worker. Each is a call of the agent's context, which validates the arguments. */
+/**
+ * Maps the requests of an external worker process (`step`, `sleep`, `call`, ...) to methods of the handler's context, which
+ * validate the arguments.
+ */
 import type { Contract } from '../../../core/protocol/index.ts';
 import { keepAwaited } from '../../flow/promise-graph.ts';
 import type { AgentContext } from '../../flow/index.ts';
@@ -10,7 +13,7 @@ import type { WorkerSteps } from './worker-steps.ts';
 /** Resolves with the value of the reply. Throws if the request is invalid. */
 export type StartRequest = (line: Line) => Promise<unknown>;
 
-/** By the type of the line, for one attempt. */
+/** Returns the request handlers of one attempt, by line type. */
 export function requestTable(
   who: string,
   ctx: AgentContext,
@@ -28,7 +31,8 @@ export function requestTable(
       const apply = (): Promise<unknown> => Promise.resolve(act((line['value'] ?? null) as never));
       if (run === undefined) return Promise.resolve(); // its step has ended
       if (run !== null) return run.within(apply);
-      // A replay recognizes a value by the last result that the handler got. With other requests open, the worker can be behind that.
+      // A replay recognizes a published value by the last result that the handler had received. With other requests open, the
+      // worker may not have seen that result yet, so the value is published in a step of its own.
       return line['alone'] === true ? apply() : ctx.step(`${line.type} ${++published}`, apply);
     };
   const table: Record<string, StartRequest> = {

@@ -1,4 +1,8 @@
-/** The step functions that a worker is running for one attempt. Each try of a step is a run with a number of its own. */
+/**
+ * Tracks the durable steps that an external worker process is executing for one attempt. The worker requests a step, the fleet
+ * answers with a `run` line if it has no stored result, and the worker reports the outcome. Each try of a step is a separately
+ * numbered run.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describeValue, messageOf } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
@@ -9,9 +13,9 @@ import { type Line, pickFields, type Send } from './worker-line.ts';
 export interface StepRun {
   readonly request: unknown;
   readonly outcome: PromiseWithResolvers<unknown>;
-  /** Calls a function in the step's async context, which is how the agent's context knows the step of a chunk or a cost. */
+  /** Calls a function in the step's async context, so that a stream chunk or a cost is attributed to this step. */
   readonly within: <T>(act: () => T) => T;
-  /** It has timed out, and the fleet no longer waits for it. */
+  /** Whether the run has timed out, so that the fleet no longer waits for it. */
   isAborted: boolean;
 }
 
@@ -44,7 +48,10 @@ export class WorkerSteps {
     );
   }
 
-  /** The run that a `step-done` or `step-error` line ends. Without `run`, that is the oldest of its request. */
+  /**
+   * Removes and returns the run that a `step-done` or `step-error` line ends. If the line has no `run`, that is the oldest run of
+   * its request.
+   */
   end({ request, run }: Line): StepRun {
     const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
     const found = this.#runs.get(number);
@@ -54,7 +61,10 @@ export class WorkerSteps {
     return found;
   }
 
-  /** The run that a line belongs to: `null` outside steps, and `undefined` if it has ended. Without `run`, the latest that is running. */
+  /**
+   * Returns the run that a line belongs to, `null` outside of steps, or `undefined` if the run has ended. If the line has no
+   * `run`, that is the latest active run.
+   */
   find({ run }: Line): StepRun | null | undefined {
     if (run === undefined) return [...this.#runs.values()].at(-1) ?? null;
     return run === null ? null : this.#runs.get(run);

@@ -1,4 +1,7 @@
-/** An agent that is a long-running process in any language, which speaks the JSON-lines protocol on its standard input and output. */
+/**
+ * A handler that passes messages to a long-running process in any language, over a JSON-lines protocol on its standard input and
+ * output.
+ */
 import { checkOptions, is, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
@@ -19,7 +22,10 @@ export interface WorkerOptions extends ProgramOptions {
 
 interface Pool {
   shared: WorkerProcess | null;
-  /** Messages that were in flight during a crash. Each runs in a process of its own, so that the cause cannot fail the others again. */
+  /**
+   * Messages that were in flight during a crash. Each is retried in its own process, so that the one that caused the crash cannot
+   * fail the others again.
+   */
   readonly suspects: Set<string>;
 }
 

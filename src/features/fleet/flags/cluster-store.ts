@@ -1,4 +1,7 @@
-/** Feature flags on a node. Reads go to the database, so handlers do not depend on the node that holds the first partition. */
+/**
+ * Stores feature flags in a cluster. Changes go to the fleet's first partition. Reads go straight to the database, so handlers do
+ * not depend on the node that owns that partition.
+ */
 import { despiteOutage } from '../../../runtime/postgres/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { readPartitions } from '../cluster/control/stored.ts';
@@ -7,7 +10,7 @@ import type { PartitionLink } from '../partition/link.ts';
 import type { FlagSettings, FlagStore } from './store.ts';
 
 export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore {
-  // The first partition has no placement, so it is in the main database.
+  // The first partition is never placed in a region, so it is in the main database.
   const first = {
     database: node.database,
     fleet: node.fleet,
@@ -21,7 +24,10 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
   return { read: shared(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
 }
 
-/** Runs one query at a time. Callers share the next one, because the running one may have missed a change that they know of. */
+/**
+ * Coalesces concurrent calls, running one query at a time. Callers share the next query and not the running one, which may have
+ * missed a change that they know of.
+ */
 function shared<T>(query: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<T> | null = null;

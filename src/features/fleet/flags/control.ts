@@ -9,7 +9,7 @@ import type { FlagStore } from './store.ts';
 
 /** A feature flag and what it is set to. */
 export interface FlagStatus extends FeatureFlag {
-  /** Null while the flag has its default. */
+  /** The value that was set, or null while the flag has its default. */
   readonly setting: FlagSetting | null;
   /** The flag's definition has changed and no longer accepts the setting, so handlers get the default. */
   readonly ignored: boolean;
@@ -19,9 +19,9 @@ export interface FlagStatus extends FeatureFlag {
 export interface SetFlagOptions {
   /** The share of keys that get the value, from 0 to 100. The others get the default. Default: 100. */
   readonly percent?: number;
-  /** Why, for the ledger. At most 1,000 characters. */
+  /** The reason, for the ledger. At most 1,000 characters. */
   readonly reason?: string;
-  /** Who, for the ledger. It is not verified. Default: the login name. */
+  /** The author of the change, for the ledger. It is not verified. Default: the login name. */
   readonly by?: string;
 }
 
@@ -56,7 +56,7 @@ export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): 
   };
 }
 
-/** Runs in the fleet, whose own definition decides what a flag accepts. */
+/** Handles a flag request in the fleet's process, where the fleet's own definition decides which values a flag accepts. */
 export async function answerFlags(flags: readonly FeatureFlag[], store: FlagStore, request: FlagRequest): Promise<unknown> {
   if (request.op === 'flag') {
     const flag = declaredFlag('setFlag', flags, request.change.flag);

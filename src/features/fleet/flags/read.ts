@@ -1,4 +1,6 @@
-/** `ctx.flag`: the value of a feature flag for one message, recorded as a step. */
+/**
+ * Implements `ctx.flag`, which reads a feature flag for one message. The read is a durable step, so a replay gets the same value.
+ */
 import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
 import { type FlowAgent, orderingKeyOf } from '../../flow/core/index.ts';
 import { asFinal } from '../../flow/failures.ts';
@@ -38,19 +40,22 @@ export function declaredFlag(owner: string, flags: readonly FeatureFlag[], given
   throw asFinal(new InvalidOptionError(`the fleet has no flag ${name}: its option "flags" lists ${known}`));
 }
 
-/** A setting may be older than the flag's definition. */
+/** Whether the flag accepts the setting's value. The flag's definition may have changed since it was set. */
 export function fits(flag: FeatureFlag, setting: FlagSetting): boolean {
   return aValueOf(flag)(setting.value, '') === null;
 }
 
-/** A key has a fixed place for each flag, so raising the percentage only adds keys, and different flags reach different keys. */
+/**
+ * Resolves a percentage rollout. The hash of the flag's name and the key picks a fixed bucket, so raising the percentage only
+ * adds keys, and different flags reach different keys.
+ */
 export function valueFor(flag: FeatureFlag, setting: FlagSetting | undefined, key: string): FlagValue {
   if (setting === undefined || !fits(flag, setting)) return flag.default;
   const place = Number.parseInt(sha256Hex(`${flag.name} ${key}`).slice(0, 8), 16) / 2 ** 32;
   return place * 100 < setting.percent ? setting.value : flag.default;
 }
 
-/** As JSON text. */
+/** The default key for a rollout, as JSON text: the message's ordering key, or else its correlation id. */
 export function keyOf({ message }: Pick<AgentContext, 'message'>, { takes }: FlowAgent): string {
   const contract = takes.find(({ type }) => type === message.type);
   return (contract && orderingKeyOf(contract, message.data)) ?? JSON.stringify(message.correlation);

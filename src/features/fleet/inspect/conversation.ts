@@ -1,4 +1,7 @@
-/** A model call as a conversation, with the earlier calls of its tool loop. An answer that is under way comes from the message's stream. */
+/**
+ * Reconstructs the conversation around one model call in a message's timeline, including the earlier calls of its tool loop. An
+ * answer that is still being generated is read from the message's stream.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import { CHUNK_TABLE, type StreamEntry } from '../../flow/core/index.ts';
 import { type ModelMessage, type ModelPart, modelParts } from '../../flow/model-messages.ts';
@@ -10,13 +13,16 @@ import { loadValue } from './values.ts';
 export interface Conversation {
   readonly model: string;
   readonly streaming: boolean;
-  /** The number of messages that the model got before these. */
+  /** The number of earlier messages that the model received and that are not in `messages`. */
   readonly earlier: number;
   readonly messages: readonly (ModelMessage & { readonly cost?: Cost })[];
   readonly notes: readonly string[];
 }
 
-/** `call` is one of `events`, and has a `model`. `partition` has recorded it. */
+/**
+ * `call` must be one of `events` and have a `model`. `partition` is the partition that recorded it, and `encrypted` lists the
+ * fields to mask.
+ */
 export async function readConversation(
   partition: PartitionReader,
   events: readonly TimelineEvent[],
@@ -35,7 +41,7 @@ export async function readConversation(
     return shown?.state === 'shown' ? shown.json : undefined;
   };
   const streamed = async ({ agent, message, position }: TimelineEvent): Promise<ModelPart[]> => {
-    // An unfinished JSON text cannot be masked.
+    // Show nothing if there are encrypted fields, because they cannot be masked in incomplete JSON text.
     if (encrypted.length > 0) return [];
     const batches = await readTable<Json>(partition, CHUNK_TABLE, `${agent}/${message}/`);
     const loaded = await Promise.all(
@@ -65,6 +71,7 @@ export async function readConversation(
   };
 }
 
+/** Joins the stream chunks of the step at `position`. An entry without a chunk resets the text, as when the step is retried. */
 function streamedParts(entries: readonly StreamEntry[], position: number): ModelPart[] {
   const parts: { readonly type: 'text' | 'reasoning'; text: string }[] = [];
   for (const [part, chunk] of entries) {
