@@ -1,4 +1,9 @@
-/** Collects what the partitions recorded about one input and everything that it caused, by lookups in the history's index. */
+/**
+ * Collects what a fleet's partitions recorded about one input message and everything that it caused, by lookups in the index of
+ * their journals and ledgers. `events.ts` builds a timeline from the result.
+ *
+ * An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
+ */
 import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
@@ -14,7 +19,7 @@ import type { FleetSource, PartitionReader } from './source.ts';
 const FACTS_MAX = 20_000;
 const CHARS_MAX = 64 * 2 ** 20;
 
-/** The commit that recorded something. */
+/** Identifies the commit that recorded a fact. */
 export interface Place {
   readonly partition: PartitionReader;
   readonly incarnation: number;
@@ -34,7 +39,7 @@ export interface StepFact extends Place {
   readonly step: flow.StepEntry;
 }
 
-/** What a handler has reported for its timeline: a running step, or a spending. */
+/** Something that a handler has reported for its timeline: a running step, or spending. */
 export interface ReportFact extends Place {
   readonly id: string;
   readonly report: Extract<flow.Report, { do: 'note' | 'spend' | 'checkpoint' }>;
@@ -49,32 +54,32 @@ export interface EntryFact extends Place {
 
 export class Facts {
   readonly correlations: Set<string> = new Set();
-  /** The messages that belong to them. */
+  /** The ids of the messages that belong to these correlations. */
   readonly ids: Set<string> = new Set();
   readonly messages: Map<string, MessageFact> = new Map();
   readonly envelopes: Map<string, Envelope> = new Map();
   readonly steps: Map<string, StepFact> = new Map();
   readonly reports: Map<string, ReportFact> = new Map();
-  /** By `nameOf` the commit, the item and the position: how long a step ran, or the date that ends a wait. */
+  /** How long a step ran, or the date that ends a wait. Keyed by commit, item and position; see `nameOf`. */
   readonly timings: Map<string, { readonly tookMs?: number | undefined; readonly date?: number | undefined }> = new Map();
   /** By message id: the operation that made the call. */
   readonly callers: Map<string, NonNullable<flow.ItemRecord['caller']>> = new Map();
   /** By message id: the newest ordering key, view and status of any of its items. */
   readonly published: Map<string, Pick<flow.ItemRecord, 'view'> & { orderingKey?: string; status?: string }> = new Map();
-  /** May include entries about other messages. */
+  /** Ledger entries. They may include entries about other messages. */
   readonly entries: Map<string, EntryFact> = new Map();
-  /** By `nameOf` the commit and the item. */
+  /** The outcomes of handler runs, keyed by commit and item; see `nameOf`. */
   readonly outcomes: Map<string, Outcome> = new Map();
-  /** The keys of the dead letters that were ever made of them. */
+  /** The keys of all dead letters that these messages ever became, each with its partition. */
   readonly letters: Map<string, PartitionReader> = new Map();
-  /** By the key of a dead letter: the message that its retry continues. */
+  /** By the key of a dead letter: the message that a retry of it resumes. */
   readonly buried: Map<string, string> = new Map();
   /** False if a limit ended the search. */
   isComplete = true;
   readonly #partitions: readonly PartitionReader[];
   /** Further keys to look up: the envelopes of signals, and dead letters. */
   readonly #leads = new Set<string>();
-  /** One time for each commit, so that its reports and its writes stay in order. */
+  /** One timestamp for each commit, so that its reports and its writes stay in order. */
   readonly #times = new Map<string, number>();
   #chars = 0;
 
@@ -82,11 +87,12 @@ export class Facts {
     this.#partitions = partitions;
   }
 
-  /** `subject` is a message id, a chosen id, a correlation id or an idempotency key. */
+  /** Collects the facts about `subject`: a message id, an id that the sender chose, a correlation id or an idempotency key. */
   async follow(subject: string, agents: readonly string[]): Promise<void> {
     await this.#findCorrelations(subject, agents);
     const take = (partition: PartitionReader, page: MentionsPage): void => this.#add(partition, page);
-    // This finds the messages. A step is recognised by its message, so the next round asks for all of them, the input included.
+    // The first lookup finds the messages. Steps are indexed by their message, so the later rounds look up every message that was
+    // found, including the input.
     await this.#lookUp([...this.correlations], take);
     for (const asked = new Set<string>(); this.isComplete;) {
       const keys = [...new Set([...this.ids, ...this.#leads])].filter((key) => !asked.has(key));
@@ -108,7 +114,7 @@ export class Facts {
       }
     });
     if (!isId(subject)) return;
-    // A message that is still queued is in no ledger.
+    // A message that is still queued is in no ledger yet, so check the stored items too.
     const query = { room: flow.FLOW_ROOM, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
       this.correlations.add((value as unknown as flow.ItemRecord).correlation ?? subject);
@@ -184,7 +190,7 @@ export class Facts {
     if ('signal' in body && this.ids.has(String(body['message']))) this.#leads.add(causation);
   }
 
-  /** A commit also has the writes of other messages. */
+  /** Picks the relevant writes out of a commit, which also contains the writes of other messages. */
   #addWrites(place: Place, placed: PlacedInput): void {
     for (const { room, table, key, value } of writesOf(placed)) {
       if (value === null) continue;
@@ -227,7 +233,7 @@ export class Facts {
   }
 }
 
-/** Unique for something that a commit has at most once. */
+/** A map key for something that occurs at most once in a commit. */
 export function nameOf({ partition, incarnation, commit }: Omit<Place, 'at'>, what: string): string {
   return `${partition.ledger} ${incarnation} ${commit} ${what}`;
 }

@@ -1,4 +1,6 @@
-/** What a fleet or flow consists of and how it is doing, whether it runs or not. */
+/**
+ * Summarizes the state of a fleet or flow (running, stopped or halted) and its agents' statistics, whether or not it is running.
+ */
 import { join } from 'node:path';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
@@ -24,7 +26,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
   const { name, isFleet = false } = outline;
   const store = join(partitionDirectory(home, name, 0), 'store.db');
   const isRunning = readStore(store, []).owner !== null;
-  // A running fleet knows its numbers, which spares reading a record for each unfinished message.
+  // Ask a running fleet for its status, which avoids reading a record for each unfinished message.
   const answer = isRunning && isFleet ? await askSocket(store, 'fleet', { op: 'status' }, ANSWER_MS) : null;
   const live = typeof answer === 'object' && answer?.ok === true ? (answer['value'] as FlowStatus | undefined) : undefined;
   return {

@@ -1,4 +1,8 @@
-/** Checks the output of `skein proof`, without any store. */
+/**
+ * Verifies a message proof, the output of `skein proof`, offline. It checks the signed checkpoints, the Merkle inclusion of each
+ * ledger entry, the digests of the commits, and the signed reports of the mesh's sectors (one per node) on what their members
+ * did.
+ */
 import { hash } from 'node:crypto';
 import { equalBytes, type Json, messageOf } from '../../../core/kernel/index.ts';
 import { noteKey, type NoteKey, openNote } from '../../../core/protocol/checkpoint.ts';
@@ -36,7 +40,7 @@ export type ProofVerdict =
 const SALT = /^[A-Za-z0-9+/]{24}$/;
 const LEAF = /^[A-Za-z0-9+/]{43}=$/;
 
-/** `trusted` has one public key on each line. Without it, those in the proof count. */
+/** Verifies a proof. `trusted` has one public key per line. If it is null, the keys in the proof itself are trusted. */
 export function checkMessageProof(text: string, trusted: string | null): ProofVerdict {
   try {
     const proof = JSON.parse(text) as MessageProof;
@@ -74,7 +78,10 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
   }
 }
 
-/** A key is named after its ledger, and a shard's ledger after a hash of the shard's name. */
+/**
+ * Returns the shard that the proof claims to be from, after checking the signer against it. A key is named after its ledger, and
+ * a shard's ledger after a hash of the shard's name.
+ */
 function shardOf({ shard }: MessageProof, signer: string): string | null {
   if (shard === undefined) return null;
   const [, realm = '', host] = signer.split(/[/+]/);
@@ -82,7 +89,10 @@ function shardOf({ shard }: MessageProof, signer: string): string | null {
   return shard;
 }
 
-/** Null if its key is not trusted. A node has one key, under the name of each ledger that it has signed. */
+/**
+ * Verifies a sector's report and returns its messages, or null if its key is not trusted. A node has one key, which appears under
+ * the name of each ledger that it has signed.
+ */
 function openReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
   const [claimed] = readKeys(key);
   const isSigned =
@@ -129,7 +139,7 @@ function factsOfCommit(
   parts: MessageProof['commits'][number]['parts'],
   blobs: MessageProof['blobs'],
 ): ProvedFact[] {
-  // With fixed lengths, no character can move from one field to the next.
+  // Enforce the fixed lengths of salts and hashes, so that no character can be shifted from one field to the next.
   const isWellFormed = parts.every((part) => (typeof part === 'string' ? LEAF.test(part) : SALT.test(part[0])));
   const digest = digestOfLeaves(parts.map((part) => (typeof part === 'string' ? part : leafOf(...part))));
   const isRecorded = kind === 'checkpoint' && Object.values(Object(body) as object).includes(digest);

@@ -1,6 +1,6 @@
 /**
- * Attributes the messages in a proof to the agents that sent them. Only a record that the sender's own host signed counts: a receiver
- * could write any name into its copy. Pure.
+ * Attributes the messages in a verified proof (see `skein proof`) to the agents that sent them. Only a record that the sender's
+ * own host signed counts, because a receiver could write any name into its copy. Does no I/O.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
@@ -11,7 +11,7 @@ export interface SignedRecord {
   /** The id of the host whose ledger has it. */
   readonly host: string;
   readonly signer: string;
-  /** The name of the shard that this host is, if any. */
+  /** The host's shard name, if it is a shard. */
   readonly shard: string | null;
   readonly time: number;
   readonly table: string;
@@ -22,7 +22,10 @@ export interface SignedRecord {
 export interface SentMessage {
   readonly time: number;
   readonly agent: string;
-  /** `reply`: the result of the message `id`, returned to another partition. `outcome` and `answer`: of a member, in the operation `id`. */
+  /**
+   * A `reply` is the result of the message `id`, returned to another partition. An `outcome` or `answer` is that of a mesh
+   * member, in the action or gather `id`.
+   */
   readonly kind: 'message' | 'reply' | SectorReport['kind'];
   readonly id: string;
   /** The contract; null for a reply. */
@@ -36,7 +39,10 @@ export interface SentMessage {
   readonly to?: string;
 }
 
-/** A transfer writes `.` for the address of its own host. */
+/**
+ * Matches an agent's address, and captures its host and its name. A record that is sent to another partition writes `.` for its
+ * own host.
+ */
 const AGENT_ADDRESS = /^(?:\.|host:[^/]+\/([0-9a-f]{12}))\/flow\/(.+)$/;
 
 export function sentMessages(records: readonly SignedRecord[]): SentMessage[] {
@@ -81,7 +87,7 @@ function copyIn({ host, shard, signer: signedBy, time, table, key, value }: Sign
   return isOriginal ? { time, agent, kind: 'message', id, type, data, signedBy, toPartitions } : null;
 }
 
-/** A small message is stored as JSON text. */
+/** Returns a stored value as an object. A small message is stored as JSON text, and is parsed. */
 function fieldsOf(value: Json | undefined): Partial<Record<string, Json>> {
   return Object(typeof value === 'string' ? JSON.parse(value) : value) as Partial<Record<string, Json>>;
 }

@@ -1,4 +1,7 @@
-/** Exports the durable messages that a shard has sent to other shards, from the outbox records in its journal. */
+/**
+ * Builds a verifiable proof (for `skein proof`) of the durable messages that a shard has sent to other shards, from the outbox
+ * records in its journal.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isOutgoing } from '../../../runtime/embedded/store/journal.ts';
@@ -12,7 +15,7 @@ import { embeddedPartition } from './source.ts';
 const COMMITS_MAX = 10_000;
 const BYTES_MAX = 64 * 2 ** 20;
 
-/** `ledger` is `host/<fleet>/<name>`. Null if there is no such host, or it sent nothing in the period. */
+/** `ledger` is `host/<fleet>/<name>`. Returns null if there is no such host, or it sent nothing in the period. */
 export async function proveShard(
   home: string,
   ledger: string,

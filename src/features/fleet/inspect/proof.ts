@@ -1,4 +1,7 @@
-/** Exports the history of one input with what connects it to signed checkpoints. docs/reference/ledger.md describes the format. */
+/**
+ * Implements `skein proof`: exports the history of one input message, with the Merkle proofs that link it to signed ledger
+ * checkpoints. docs/reference/ledger.md describes the format.
+ */
 /* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
@@ -15,7 +18,7 @@ import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
 import { Facts } from './facts.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 
-const SIGNED_WITHIN_MS = 25_000; // a running host signs every 10 s
+const SIGNED_WITHIN_MS = 25_000; // a running host signs a checkpoint every 10 s
 const POLL_MS = 250;
 
 export const MESSAGE_PROOF = 'skein.message-proof.v1';
@@ -25,15 +28,15 @@ export interface MessageProof {
   readonly keys: string[];
   /** The ledger entries about the messages. */
   readonly entries: EntryProof[];
-  /** Each part is a salt and a text, or only its hash if it is about another message. */
+  /** The commits that involve the messages. Each part is a salt and a text, or only a hash if it is about another message. */
   readonly commits: { readonly entry: EntryProof; readonly parts: readonly (string | readonly [salt: string, text: string])[] }[];
-  /** What members of the mesh answered or did. */
+  /** Signed reports of what the mesh's members answered or did. */
   readonly reports: SignedReport[];
   /** The name of the shard whose commits these are. Its ledger's origin confirms it. */
   readonly shard?: string;
   /** Large payloads by their SHA-256, in base 64. */
   readonly blobs: Record<string, string>;
-  /** What belongs to the history and cannot be proved. */
+  /** Describes the parts of the history that cannot be proved. */
   readonly missing: string[];
 }
 
@@ -41,7 +44,10 @@ export function emptyProof(): MessageProof {
   return { schema: MESSAGE_PROOF, keys: [], entries: [], commits: [], reports: [], blobs: {}, missing: [] };
 }
 
-/** Null if nothing is recorded under `subject`: a message id, a chosen id, an idempotency key, or the id of an action or gather. */
+/**
+ * Builds the proof for `subject`: a message id, an id that the sender chose, an idempotency key, or the id of an action or
+ * gather. Returns null if nothing is recorded under it.
+ */
 export async function proveMessage(
   source: FleetSource,
   { agents }: StoredOutline,
@@ -80,7 +86,10 @@ async function addPartition(
       proof.entries.push(await signedProof(partition, index));
 }
 
-/** Adds the sectors' reports on the operations with these keys, and on those that these messages started. False if there are none. */
+/**
+ * Adds the signed reports on the mesh operations that have one of these keys or were started by one of these messages. Returns
+ * false if there are none.
+ */
 async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
   let isFound = false;
   for (const partition of partitions)
@@ -90,7 +99,7 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
       if (key === undefined || !(keys.has(key) || keys.has(caller!))) continue;
       isFound = true;
       const blob = { sha256: Buffer.from(digest!, 'base64').toString('hex'), bytes: Number(bytes) };
-      // A partition of a region has another database than the report.
+      // Try every partition's blobs, because a partition in a region may use another database than the one that has the report.
       const read = await partitions
         .reduce((last, { blobs }) => last.catch(() => blobs.get(blob)), partition.blobs.get(blob))
         .catch(messageOf);
@@ -129,7 +138,9 @@ export async function addCommits(
   if (rows.length > 0) proof.keys.push(...(await partition.keys()));
 }
 
-/** An agent's state may hold the data of others. */
+/**
+ * Whether the content may include an agent's state. That is left out of a proof, since it may contain data from other messages.
+ */
 function mayHoldState(content: Content): boolean {
   if ('write' in content) return content.write.table === 'activity';
   const input: object = 'input' in content ? content.input.input : content.element;

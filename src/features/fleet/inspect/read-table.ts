@@ -1,10 +1,13 @@
-/** Reads a table of the flow actor in pages, so that a large one does not hold up the event loop. */
+/**
+ * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
+ * event loop.
+ */
 import { FLOW_ROOM } from '../../flow/core/index.ts';
 import type { PartitionReader } from './source.ts';
 
 const PAGE_RECORDS = 2000;
 
-/** The values by key, in key order. It stops at the page that reaches `recordsMax`. */
+/** Returns the values by key, in key order. It stops after the page that reaches `recordsMax`. */
 export async function readTable<T>(
   partition: PartitionReader,
   table: string,

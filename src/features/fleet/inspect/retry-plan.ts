@@ -1,4 +1,4 @@
-/** What retrying a dead letter of a fleet or flow will skip, and what it will repeat. */
+/** Previews the retry of a dead letter of a fleet or flow: which finished steps it will skip, and which it will repeat. */
 import { basename } from 'node:path';
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { FLOW_ROOM, StepLog } from '../../flow/core/index.ts';
@@ -8,7 +8,7 @@ import type { FleetSource } from './source.ts';
 export interface RetryPlan {
   /** The finished steps and calls that keep their results. */
   readonly keeps: readonly string[];
-  /** Those that run again under new idempotency keys. Null if all do, because they were not kept. */
+  /** The steps and calls that run again under new idempotency keys. Null if all do, because no results were kept. */
   readonly repeats: readonly string[] | null;
   /** All of this as a sentence. */
   readonly summary: string;
@@ -17,8 +17,11 @@ export interface RetryPlan {
 const NAMES_MAX = 12;
 
 /**
- * Null for a letter that no handler of a fleet or flow has had. A string says why it cannot be retried from `from`, which is as in
- * `RestartDead`. `host` names the letter's ledger.
+ * Plans a retry. `host` names the dead letter's ledger. `from` is the step to restart from, the empty string for the beginning,
+ * or undefined to continue.
+ *
+ * Returns null if the dead letter did not come from a handler of a fleet or flow, and a string with the reason if it cannot be
+ * retried from `from`.
  */
 export async function retryPlanOf(
   open: () => Promise<FleetSource | null>,

@@ -1,4 +1,4 @@
-/** One message at one agent, and its states. Pure. */
+/** The states of a message at one agent (an item), and the conversion of a stored item into a row for listings. Does no I/O. */
 import type { Json } from '../../../core/kernel/index.ts';
 import {
   BROKER_AGENT,
@@ -9,7 +9,7 @@ import {
   TOOL_AGENT,
 } from '../../flow/core/index.ts';
 
-/** In the order in which they decide the state of an input. */
+/** In order of precedence: an input has the first of these states that any of its items has. */
 export const OPEN_STATES = ['approval', 'running', 'waiting', 'queued'] as const;
 const FINAL_STATES = ['completed', 'failed', 'cancelled'] as const;
 export type MessageState = (typeof OPEN_STATES)[number] | (typeof FINAL_STATES)[number];
@@ -20,13 +20,13 @@ export interface MessageRow {
   readonly agent: string;
   readonly type: string;
   readonly state: MessageState;
-  /** When it reached the agent, or else when it finished. */
+  /** When the message reached the agent or, if that is unknown, when it finished. */
   readonly at: number;
   /** The last error. */
   readonly error: string | null;
 }
 
-/** Null for an item that only stands in for one in another partition. */
+/** Returns null for an item that is only a placeholder for one in another partition. */
 export function rowOfItem(key: string, value: Json): MessageRow | null {
   // Record version 1 kept the message in the item.
   const { agent, type, message, at, wait, running, remote, tries, delayed } = value as unknown as ItemRecord & {
@@ -42,7 +42,10 @@ export function isFinal(state: string): boolean {
   return FINAL_STATES.some((one) => one === state);
 }
 
-/** The work of Skein's own agents is listed only if it needs a person, or is a request for shards. */
+/**
+ * Whether a row appears in listings. Work of the system agents is hidden unless it needs a person's attention, or is a request
+ * for bids.
+ */
 export function isListed({ agent, state }: Pick<MessageRow, 'agent' | 'state'>): boolean {
   return (
     !isSystemAgent(agent) ||

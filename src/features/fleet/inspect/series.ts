@@ -1,4 +1,7 @@
-/** Throughput, latency, failures and spending over time, from the samples of all partitions. It reads no history. */
+/**
+ * Computes time series of a fleet's throughput, latency, failures and spending, from the periodic samples of cumulative counters
+ * that each partition stores. It reads no history.
+ */
 import * as flow from '../../flow/core/index.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
@@ -28,7 +31,7 @@ export interface FleetSeries {
   readonly notes: readonly string[];
 }
 
-/** Without `agent`, all agents together. */
+/** Reads the series of one agent or, without `agent`, of all agents together. */
 export async function readSeries(
   source: FleetSource,
   range: flow.SeriesRange,
@@ -39,7 +42,7 @@ export async function readSeries(
   const start = (Math.floor(now / intervalMs) - slots + 1) * intervalMs;
   const read = await Promise.all(source.partitions.map((partition) => readChanges(partition, range, now, agent)));
   const changes = read.flatMap((one) => one.changes).filter(({ at }) => at >= start);
-  // The clock of a node may be ahead of the reader's.
+  // Clamp to the last interval, because a node's clock may be ahead of this process's.
   const bySlot = Map.groupBy(changes, ({ at }) => Math.min(slots - 1, Math.floor((at - start) / intervalMs)));
   const isPartial = read.some(({ since }) => since > start);
   return {
@@ -50,14 +53,14 @@ export async function readSeries(
   };
 }
 
-/** What each agent did in each interval. Work before `since` may have no samples. */
+/** Returns what each agent did in each interval, as differences between samples. Work before `since` may have no samples. */
 async function readChanges(
   partition: PartitionReader,
   range: flow.SeriesRange,
   now: number,
   only: string | undefined,
 ): Promise<{ readonly changes: flow.Sample[]; readonly since: number }> {
-  // The samples come first, so that none is newer than the totals.
+  // Read the samples before the totals, so that no sample is newer than they are.
   const stored = await readTable<flow.Sample>(
     partition,
     flow.SAMPLE_TABLE,
@@ -95,6 +98,7 @@ function pointOf(at: number, changes: readonly flow.Sample[]): SeriesPoint {
     failedAttempts: sum('failed'),
     tokens: sum('tokens'),
     usd: sum('nanoUsd') / 1e9,
+    // Quantiles are in parts per million.
     p50Ms: sketch.quantile(500_000),
     p95Ms: sketch.quantile(950_000),
   };

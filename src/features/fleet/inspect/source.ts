@@ -23,34 +23,34 @@ import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
 
 export interface PartitionReader {
-  /** As `skein verify` and `skein dlq` name it. */
+  /** The name of the partition's ledger, as `skein verify` and `skein dlq` show it. */
   readonly ledger: string;
   /** `<realm>/<host>` */
   readonly host: string;
-  /** Its inputs come with the writes of their commits. */
+  /** The journal and ledger index. Each input that it returns includes the writes of its commit. */
   readonly history: History;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<{ readonly key: string; readonly value: Json }[]>;
   ledgerLength(): Promise<number>;
-  /** Without those that are pruned. */
+  /** Reads ledger entries, skipping those that were pruned. */
   entries(from: number, count: number): Promise<readonly LedgerEntry[]>;
-  /** The value of a journaled write. */
+  /** Decrypts the value of a journaled write. */
   decrypt(text: string): string;
   readonly cipher: StoreCipher | null;
   prove(index: number): Promise<EntryProof | null>;
   /** The public keys that have signed its checkpoints, as lines of `host.pub`. */
   keys(): Promise<readonly string[]>;
-  /** Its message index, which the caller closes. */
+  /** Opens its message search index, which the caller must close. */
   openSearch(): SearchTables;
 }
 
 export interface FleetSource {
   readonly partitions: readonly PartitionReader[];
-  /** One sentence for each region that is left out. */
+  /** One sentence for each region whose partitions could not be read. */
   readonly unread: readonly string[];
 }
 
-/** The stored description of a flow. One that an earlier release opened last has only the names. */
+/** The stored description of a flow and its agents. If an earlier release last opened the flow, it has only the names. */
 export interface StoredOutline {
   readonly name: string;
   readonly agents: readonly ({
@@ -65,7 +65,10 @@ export interface StoredOutline {
   readonly isFleet?: boolean;
 }
 
-/** Null if there is no such store. Each read waits for the next turn of the event loop, which a fleet may share. */
+/**
+ * Opens an embedded fleet's store, or returns null if there is none. Each read first yields to the event loop, which a running
+ * fleet may share.
+ */
 export function embeddedSource(home: string, name: string): FleetSource | null {
   const directory = partitionDirectory(home, name, 0);
   return existsSync(join(directory, 'store.db'))
@@ -126,7 +129,7 @@ export function clusterPartition(fleet: string, head: postgres.LocatedHead): Par
   };
 }
 
-/** Null if the flow was never opened. */
+/** Returns null if the flow was never opened. */
 export async function readOutline({ partitions }: FleetSource): Promise<StoredOutline | null> {
   for (const partition of partitions) {
     const [record] = await partition.records({ room: FLOW_ROOM, table: 'outline', keys: [FLOW_ROOM] });

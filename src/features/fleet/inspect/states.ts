@@ -1,4 +1,4 @@
-/** The committed states of an agent, from all partitions. */
+/** Reads the committed states of a fleet's agent (one for each ordering key) from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { FLOW_ROOM, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
@@ -10,12 +10,12 @@ const PAGE = 1000;
 export interface AgentState {
   /** The ordering key. Null if it is so long that only its hash is stored. */
   readonly key: Json;
-  /** Changes with the state. */
+  /** A hash that changes whenever the state does. */
   readonly version: string;
   load(): Promise<unknown>;
 }
 
-/** All of them, or that of one ordering key. */
+/** Lists all states of an agent or, with `key`, the state of that ordering key. */
 export async function listStates({ partitions }: FleetSource, agent: string, key?: string): Promise<AgentState[]> {
   const prefix = key === undefined ? `${agent}/` : statePrefix(stateOwner(agent, canonicalJson(key)).owner);
   const found = partitions.map(async (partition) => {
@@ -24,7 +24,8 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const records = await partition.records({ room: FLOW_ROOM, table: STATE_TABLE, prefix, after, limit: PAGE });
       const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
-      // The parts of a state must come from one read, so a full page leaves its last state to the next.
+      // A state can span several records, which must come from one read. A full page therefore leaves its last state to the next
+      // page.
       const whole = [...page].slice(0, records.length === PAGE ? -1 : undefined);
       for (const [lane, parts] of whole)
         owners.set(

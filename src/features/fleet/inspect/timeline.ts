@@ -1,4 +1,7 @@
-/** The history and the present state of one input and everything that it caused. */
+/**
+ * Assembles the timeline and the current state of one input message and everything that it caused, for `skein explain` and the
+ * console. An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
+ */
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
@@ -34,24 +37,24 @@ export interface MessageHistory extends MessageLabels {
   readonly state: MessageState;
   /** The signals that handlers wait for. */
   readonly awaited: readonly string[];
-  /** Those that nobody has retried or dropped. */
+  /** The dead letters that have not been retried or dropped. */
   readonly deadLetters: readonly Readonly<
     Record<'ledger' | 'key' | 'agent' | 'type' | 'detail', string> & {
       resumes: boolean;
-      /** The id of the step or attempt that failed, which may be that of a callee. */
+      /** The id of the step or attempt that failed, which may be in an agent that this one called. */
       event: string | null;
-      /** Its caller is a dead letter too, whose retry continues both. */
+      /** Whether its caller is a dead letter too. Retrying the caller continues both. */
       callee: boolean;
     }
   >[];
   readonly cost: Cost;
   readonly open: readonly OpenItem[];
   readonly events: readonly TimelineEvent[];
-  /** What is missing, in sentences. */
+  /** Notes on what is missing from the history. */
   readonly notes: readonly string[];
 }
 
-/** `subject` is a message id, a correlation id or an idempotency key. Null if the fleet has no record of it. */
+/** `subject` is a message id, a correlation id or an idempotency key. Returns null if the fleet has no record of it. */
 export async function readHistory(source: FleetSource, outline: StoredOutline, subject: string): Promise<MessageHistory | null> {
   const facts = new Facts(source);
   await facts.follow(subject, [OUTPUT_AGENT, ...outline.agents.map(({ name }) => name)]);
@@ -78,7 +81,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => rowOfItem(key, value) ?? []));
   const isOpen = ({ agent, message }: TimelineEvent): boolean => open.some((row) => row.id === message && row.agent === agent);
   const isCancelled = events.some(({ kind }) => kind === 'cancel');
-  // A call whose caller ends is withdrawn without a record.
+  // When a caller ends, its open calls are withdrawn without a record, so a call that is no longer open counts as ended.
   const calls = new Set(events.flatMap(({ kind, message, name }) => (kind === 'call' ? [`${message} ${name}`] : [])));
   const isCall = (id: string): boolean => {
     const { causation, type } = facts.messages.get(id)?.message ?? {};
@@ -114,7 +117,8 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
   const prunedBefore = Math.max(...stored.map((one) => one.prunedBefore));
   const isPruned = prunedBefore > 0 && (input === undefined || events[0]!.at < prunedBefore);
-  // A message may be between two partitions, or have moved on since the history was read.
+  // An unfinished message with no stored item still counts as running. It may be in transit between two partitions, or have
+  // advanced since the history was read.
   const isMoving = facts.isComplete && !isPruned && !isCancelled && [...unfinished].some((item) => !isCall(item.slice(-32)));
   const hasFailed =
     [...facts.letters.keys()].some((key) => !resumed.has(key) && !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;

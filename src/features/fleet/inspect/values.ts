@@ -1,4 +1,7 @@
-/** The payloads and results of a timeline as people may see them: whole or not at all, and without encrypted fields. */
+/**
+ * Prepares the payloads and results of a message's timeline for display. Encrypted fields are masked, and a large value is either
+ * loaded whole or left out, never truncated.
+ */
 import { type Json, StorageError } from '../../../core/kernel/index.ts';
 import { blobOf } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
@@ -11,7 +14,7 @@ const HIDDEN = '[encrypted]';
 export interface StoredValue {
   readonly stored: Json;
   readonly blobs: Pick<Blobs, 'get'>;
-  /** The result of a step is stored as JSON text. */
+  /** Whether `stored` is JSON text that must be parsed, as the result of a step is. */
   readonly isText?: boolean;
 }
 
@@ -42,7 +45,7 @@ export function withoutEncrypted(value: Json, encrypted: readonly string[]): unk
 
 function shown(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue & { state: 'shown' } {
   const hidden = new Set<string>();
-  // Like the encryption, this covers every property of that name, also in JSON inside a string.
+  // Like the encryption itself, this masks every property of that name, also in JSON inside a string.
   const hide = (key: string, part: unknown): unknown => {
     if (encrypted.includes(key)) return hidden.add(key) && HIDDEN;
     if (typeof part !== 'string' || !encrypted.some((name) => part.includes(name))) return part;

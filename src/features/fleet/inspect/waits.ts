@@ -1,4 +1,7 @@
-/** Explains why unfinished messages do not run: for what they wait, until when, or behind what. It needs only committed records. */
+/**
+ * Explains why a fleet's unfinished messages are not running: what they wait for, until when, or behind which other messages. It
+ * needs only committed records. An item is one message at one agent.
+ */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
 import type { HaltRow } from '../../../platform/halt/types.ts';
@@ -9,7 +12,7 @@ import type { FleetSource, StoredOutline } from './source.ts';
 import type { MessageHistory, OpenItem } from './timeline.ts';
 
 const EXPLAINED_MAX = 100;
-const QUEUE_RECORDS_MAX = 20_000; // of one agent in one partition
+const QUEUE_RECORDS_MAX = 20_000; // the most queue records that are read for one agent in one partition
 const BEHIND_MAX = 5;
 
 type OwnWait = 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'delay' | 'debounce';
@@ -19,13 +22,13 @@ export interface Wait {
   readonly agent: string;
   readonly message: string;
   readonly kind: OwnWait | QueueWait | 'halt' | 'stopped';
-  /** The signal, step, contract, approval or halt; otherwise empty. */
+  /** The name of the signal, step, contract, approval or halt, or empty if none applies. */
   readonly name: string;
-  /** A sentence, without the time. */
+  /** The reason as a sentence, without the `until` time. */
   readonly reason: string;
-  /** Null if no time ends it. For a rate limit it is an estimate. */
+  /** When the wait ends, or null if it has no deadline. For a rate limit it is an estimate. */
   readonly until: number | null;
-  /** The first of the messages that hold it up. */
+  /** The ids of the first few messages that block it. */
   readonly behind: readonly string[];
 }
 
@@ -98,7 +101,7 @@ class WaitReader {
     return causes;
   }
 
-  /** What its handler has started and awaits. */
+  /** The operations that the item's handler has started and is waiting for. */
   async #operations(item: OpenItem): Promise<Cause[]> {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
     const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
@@ -116,7 +119,7 @@ class WaitReader {
     return causes;
   }
 
-  /** Why it is not in its agent's queue, or null if it is. */
+  /** Why the item is held back from its agent's queue, or null if it is in the queue. */
   #held(item: OpenItem): Cause | null {
     const { delayed, deferred, from: until, wait, tries, unlisted = 0 } = item.record;
     if (delayed?.since !== undefined)
@@ -133,7 +136,7 @@ class WaitReader {
     return { kind: 'retry', until, reason: `Waits to retry after ${counted(tries.length + unlisted, 'failed attempt')}` };
   }
 
-  /** The first limit that keeps it in the queue. */
+  /** The first limit that keeps the item in the queue. */
   async #queued(item: OpenItem): Promise<Cause> {
     const { record, partition } = item;
     const { agent } = record;
@@ -162,7 +165,7 @@ class WaitReader {
         reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${place}`,
       };
     if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${place}` };
-    // A cluster keeps no record of the last start.
+    // A cluster does not store when the agent last started a message, so assume now.
     const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
     const until = this.#future(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
     return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${place}` };
@@ -253,7 +256,7 @@ class WaitReader {
     return queue;
   }
 
-  /** Empty if an earlier release opened the fleet last. */
+  /** An agent's stored limits. Empty if an earlier release last opened the fleet. */
   #limits(agent: string): Partial<flow.OutlinedLimits> {
     return this.#fleet.outline.agents.find(({ name }) => name === agent) ?? {};
   }

@@ -1,4 +1,7 @@
-/** The SQLite file of an embedded fleet's backlog, which clients and the fleet open for one statement at a time. */
+/**
+ * Accesses the SQLite file of an embedded fleet's backlog, the messages that were sent while the fleet was down. Clients and the
+ * fleet each open it for one statement at a time.
+ */
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -16,7 +19,10 @@ const SCHEMA = `BEGIN IMMEDIATE;
   PRAGMA user_version = ${FORMAT};
   COMMIT`;
 
-/** Creates the file below the state directory `home` if it is missing. `$1` is the first value. */
+/**
+ * Runs one statement. It creates the file below the state directory `home` if it is missing. The placeholder `$1` is the first of
+ * `values`.
+ */
 export function queryBacklog<Row>(home: string, path: string, text: string, values: readonly (string | number)[]): Row[] {
   let database: DatabaseSync | null = null;
   try {
@@ -36,6 +42,7 @@ export function queryBacklog<Row>(home: string, path: string, text: string, valu
   }
 }
 
+/** Creates the file, and flushes its parent directories so that it survives a power loss. */
 function create(home: string, path: string): void {
   const first = mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   closeSync(openSync(path, 'a', 0o600));

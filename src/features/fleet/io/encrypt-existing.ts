@@ -1,4 +1,4 @@
-/** Encrypts what a host's directory held before it had a key. Each function can be interrupted and repeated. */
+/** Encrypts the data that a host's directory contained before it had a key. Each function can be interrupted and repeated. */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -19,7 +19,7 @@ export const STORE_COLUMNS: Columns = {
   archive: ['data'],
 };
 
-/** The plain text stays in the file's free space until the caller rebuilds it. */
+/** Encrypts columns in place. The plaintext stays in the file's free pages until the caller rebuilds the file. */
 export function encryptColumns(path: string, key: DataKey, columns: Columns): void {
   if (!existsSync(path)) return;
   const database = new DatabaseSync(path, { timeout: BUSY_MS });
@@ -39,7 +39,10 @@ export function encryptColumns(path: string, key: DataKey, columns: Columns): vo
   }
 }
 
-/** For files that are named by a hash. It removes the drafts of killed processes. */
+/**
+ * Encrypts a directory of files that are named by a hash. It deletes the temporary files (with a UUID suffix) of killed
+ * processes.
+ */
 export function encryptFiles(directory: string, encrypt: (stored: Buffer) => Buffer | string): void {
   if (!existsSync(directory)) return;
   for (const entry of readdirSync(directory, { withFileTypes: true })) {

@@ -1,11 +1,14 @@
-/** One process of an external agent, in a process group of its own. No shell is involved, and the group ends with the process. */
+/**
+ * Runs the process of an external agent (a `command` or `worker` handler) in its own process group, without a shell. The whole
+ * group is killed when the process exits.
+ */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { spawnWatched, unwatch } from './reaper.ts';
 
 const TERM_GRACE_MS = 1000;
-const DRAIN_MS = 1000; // a process that left the group may hold the pipes open for ever
+const DRAIN_MS = 1000; // how long to read output after the exit; a descendant that left the group may keep the pipes open forever
 const STDERR_BYTES_MAX = 600; // kept for the error message
 
 export interface ProgramSpec {
@@ -17,7 +20,7 @@ export interface ProgramSpec {
 
 export interface Exit {
   readonly code: number | null;
-  /** How it ended, with the end of its standard error. */
+  /** A description of how it ended, with the tail of its standard error. */
   readonly text: string;
   /** It could not be started, and trying again will not change that. */
   readonly isMisconfigured: boolean;
@@ -38,7 +41,7 @@ export class Program {
     let drainTimer: NodeJS.Timeout | undefined;
     child.once('error', (error) => (failure = error));
     // The streams are missing if the process has run out of file descriptors.
-    child.stdin?.on('error', () => {}); // it need not read its input; its exit says how it went
+    child.stdin?.on('error', () => {}); // the program need not read its input, so ignore EPIPE and rely on its exit status
     child.stdout?.on('data', onOutput);
     child.stderr?.on('data', (chunk: Buffer) => {
       process.stderr.write(chunk);
@@ -75,7 +78,7 @@ export class Program {
     this.#child.stdin?.end();
   }
 
-  /** An idle program does not keep this process alive. */
+  /** Marks the program as idle or busy. An idle program does not keep this process alive. */
   setIdle(isIdle: boolean): void {
     const { stdin, stdout, stderr } = this.#child;
     for (const handle of [this.#child, ...([stdin, stdout, stderr] as (Socket | undefined)[])])
@@ -83,7 +86,7 @@ export class Program {
       else handle?.ref();
   }
 
-  /** SIGTERM now, and SIGKILL after a second. */
+  /** Sends SIGTERM now, and SIGKILL after a second. */
   stop(): Promise<Exit> {
     this.setIdle(false);
     this.endInput();

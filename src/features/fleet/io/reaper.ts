@@ -1,6 +1,7 @@
 /**
- * Kills the process groups of external agents when this process dies without closing them, as after `kill -9`. One shell waits for
- * the end of its input, which the kernel closes when this process ends. It receives nothing but process ids.
+ * Kills the process groups of external agents if this process dies without stopping them, as after `kill -9`. The reaper is a
+ * shell that reads the current list of group ids from its standard input, and kills them when the kernel closes that pipe. It
+ * receives nothing but ids.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -12,7 +13,7 @@ let reaper: ChildProcess | null = null;
 
 /** Starts a process with `start`, and watches its group from then on. */
 export function spawnWatched<C extends ChildProcess>(start: () => C): C {
-  reaper ??= startReaper(); // first, so that the new process is never without it
+  reaper ??= startReaper(); // started first, so that the new process is never unwatched
   try {
     const child = start();
     if (child.pid !== undefined) groups.add(child.pid);
@@ -22,7 +23,7 @@ export function spawnWatched<C extends ChildProcess>(start: () => C): C {
   }
 }
 
-/** Resolves once the reaper has exited, if this was the last group. */
+/** Stops watching a group. If it was the last one, resolves once the reaper has exited. */
 export function unwatch(group: number): Promise<void> {
   groups.delete(group);
   return report();
@@ -40,7 +41,7 @@ async function report(): Promise<void> {
 
 function startReaper(): ChildProcess {
   const child = spawn('/bin/sh', ['-c', SCRIPT], { detached: true, stdio: ['pipe', 'ignore', 'ignore'], env: {}, cwd: '/' });
-  child.stdin?.on('error', () => {}); // its end is handled below
+  child.stdin?.on('error', () => {}); // the reaper's exit is handled below
   child.once('error', (error) => process.emitWarning(`external agents would outlive a kill of this process: ${error.message}`));
   child.once('close', (_code, signal) => {
     if (reaper !== child) return;

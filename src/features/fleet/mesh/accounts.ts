@@ -1,4 +1,8 @@
-/** What the operations of a mesh leave behind in their fleet: the members' spending, the ledger entries of gathers, and spans. */
+/**
+ * Accounts for the operations of a fleet's mesh, that is, coordinated actions and gathers (scatter-gather requests) across its
+ * members. It charges the members' spending to the fleet's budgets, writes ledger entries and signed reports, and emits trace
+ * spans.
+ */
 import { randomUUID } from 'node:crypto';
 import { canonicalJson, type Json, messageOf, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
@@ -16,16 +20,16 @@ import type { ActResult } from './types.ts';
 
 export class MeshAccounts {
   readonly reports: SpendReports = new SpendReports((batch) => this.charge(batch));
-  /** Stops an operation that may spend no more. */
+  /** Called to stop an operation that may spend no more. */
   onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
   readonly #warn: (detail: string) => void;
   readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
-  /** By open gather: why it may make no more calls, or null. */
+  /** By the id of each open gather: why it may make no more calls, or null if it may. */
   readonly #refusals = new Map<string, string | null>();
-  /** The actions that have an open span. A client repeats its request while it waits. */
+  /** The actions that have an open span. A waiting client repeats its request, which must not start a second span. */
   readonly #traced = new Set<string>();
 
   constructor(fleet: FleetDefinition, flow: Promise<AgentCalls>, warn: (detail: string) => void, place: ReportPlace) {
@@ -35,7 +39,11 @@ export class MeshAccounts {
     this.#warn = warn;
   }
 
-  /** @throws SkeinError with the code `over-budget`. */
+  /**
+   * Checks that the fleet's budget allows a new operation.
+   *
+   * @throws SkeinError with the code `over-budget`.
+   */
   async admit(what: string): Promise<void> {
     if (!this.#fleet.hasBudget) return;
     await this.written();
@@ -48,12 +56,15 @@ export class MeshAccounts {
     );
   }
 
-  /** Which budget of the operation's caller is exhausted, or null. */
+  /** Describes the exhausted budget of the operation's caller, or returns null if none is exhausted. */
   async findExhausted(id: string): Promise<string | null> {
     return this.#send(id, {});
   }
 
-  /** Resolves with whether the batch is durable. An operation whose cost is not recorded stops too. */
+  /**
+   * Charges a batch of spending, and resolves with whether it is durable. The operation is stopped if a budget is exhausted or
+   * the charge cannot be recorded.
+   */
   async charge({ id, key, ...spend }: SpendBatch): Promise<boolean> {
     if (spend.tokens + spend.usd === 0) return true;
     const stop = (reason: string): void => {
@@ -71,7 +82,7 @@ export class MeshAccounts {
     }
   }
 
-  /** Until the gather has ended, the result tells why it may make no more calls. */
+  /** Tracks a gather until `ended` is aborted. The returned function gives the reason why it may make no more calls, or null. */
   watch(id: string, ended: AbortSignal): () => string | null {
     this.#refusals.set(id, null);
     ended.addEventListener('abort', () => this.#refusals.delete(id));
@@ -106,7 +117,10 @@ export class MeshAccounts {
     }
   }
 
-  /** Records the calls of these members. The ledger cannot be erased, so it gets nothing of the request or the answers. */
+  /**
+   * Wraps a gather's targets so that their calls are recorded in the ledger and traced. The ledger cannot be erased, so it gets
+   * no data from the request or the answers.
+   */
   observeGather(
     { id, type, trace, admission }: GatherRequest,
     targets: readonly GatherTarget[],
@@ -133,7 +147,7 @@ export class MeshAccounts {
         ended.addEventListener('abort', end);
       }
       outcomes.set(target, outcomes.get(target) ?? 'unanswered');
-      // No member is asked before the ledger says so.
+      // No member is called until the ledger has the gather's `begin` entry.
       const answer = begun.then(() => {
         signal.throwIfAborted();
         return span === null ? target.call(signal) : span.activate(() => target.call(signal));
@@ -147,7 +161,7 @@ export class MeshAccounts {
     return targets.map((target) => ({ ...target, call: (signal) => call(target, signal) }));
   }
 
-  /** Signs what this node's members have replied in an operation that has ended. */
+  /** Stores a signed report of what this node's members replied in an operation that has ended. */
   attest(replied: MemberReplies): void {
     if (replied.replies.length === 0) return;
     this.#writes.add(
@@ -158,7 +172,7 @@ export class MeshAccounts {
     );
   }
 
-  /** Attests the answers of these members when the gather ends. */
+  /** Wraps a gather's targets so that their answers are passed to `attest` when the gather ends. */
   attestGather({ id, type }: GatherRequest, targets: readonly GatherTarget[], ended: AbortSignal): GatherTarget[] {
     const replies: [string, Json][] = [];
     ended.addEventListener('abort', () => this.attest({ id, type, kind: 'answer', replies }));

@@ -1,4 +1,7 @@
-/** Runs the instances of one acting agent in the process of its fleet. */
+/**
+ * Runs the instances of one acting agent, an agent that takes part in coordinated actions (prepare, then commit at a target
+ * time), in its fleet's process. It joins them as members to the sector, the process's coordinator of the mesh.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Acting } from '../../flow/actions.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
@@ -10,7 +13,7 @@ import type { Sector } from './sector.ts';
 const SPIN_LIMIT_MS = 5_000;
 
 export interface AgentHost {
-  /** Resolves once the coordinator has the instances. */
+  /** Resolves once the sector coordinator has accepted all instances. */
   readonly joined: Promise<void>;
   close(): Promise<void>;
 }

@@ -1,34 +1,40 @@
-/** The clock of a mesh, and a timer that is accurate to a fraction of a millisecond. */
+/**
+ * The clock and the timer with which the mesh commits coordinated actions at a target time, accurate to a fraction of a
+ * millisecond.
+ */
 import { TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 
-/** Milliseconds with a fraction. It never goes back. */
+/** Returns fractional milliseconds since the epoch. It is monotonic. */
 export type MeshClock = () => number;
 
-/** Node's timers are up to a millisecond early or late, so the last stretch polls between the turns of the event loop. */
+/** Node's timers fire up to a millisecond early or late, so for this last stretch the alarm polls with `setImmediate`. */
 const POLL_MS = 2;
 
-/** `Date.now()` has no fraction, so a smaller difference from it means nothing. */
+/** `Date.now()` has a resolution of a millisecond, so a smaller difference from it is noise. */
 const SKEW_MS_MIN = 2;
 
-/** The wall clock, with a fraction. It follows a step forward, and goes on at the monotonic rate after a step back. */
+/**
+ * A high-resolution wall clock. It follows the system clock when that steps forward, and continues at the monotonic rate when it
+ * steps back.
+ */
 export function systemClock(): MeshClock {
   let offset = performance.timeOrigin;
   offset += wallSkew(() => performance.now() + offset);
   return () => {
-    const wall = Date.now(); // first, so that a pause between the two readings cannot move the clock ahead
+    const wall = Date.now(); // read first, so that a pause between the two readings cannot move the clock ahead
     const reading = performance.now();
     if (wall - reading > offset + SKEW_MS_MIN) offset = wall - reading;
     return reading + offset;
   };
 }
 
-/** How far the wall clock is ahead of this one. */
+/** How far the system's wall clock is ahead of `clock`, in milliseconds. */
 export function wallSkew(clock: MeshClock): number {
   const [before, wall, after] = [clock(), Date.now(), clock()];
   return wall > after + SKEW_MS_MIN ? wall - after : wall < before - SKEW_MS_MIN ? wall - before : 0;
 }
 
-/** One pending wake-up. It never fires before its time, and never during `set`. */
+/** A timer with at most one pending wake-up. It never fires early, and never synchronously during `set`. */
 export class Alarm {
   readonly #clock: MeshClock;
   readonly #onWake: () => void;
@@ -57,7 +63,7 @@ export class Alarm {
     };
     const sleepMs = at - this.#clock() - this.#pollMs;
     if (sleepMs > 0) {
-      // Never straight from a timer: after a stall, what has arrived on sockets is read first.
+      // The timer re-arms instead of firing directly, so that after a stall, input that has arrived on sockets is read first.
       const timer = setTimeout(() => this.#arm(at), Math.min(sleepMs, TIMER_MS_MAX));
       this.#cancel = () => clearTimeout(timer);
     } else {

@@ -1,4 +1,7 @@
-/** For scatter-gather: the members that have joined this node and answer a contract, and a call of one of them. */
+/**
+ * The interface through which a gather (a scatter-gather request) lists and calls the members that have joined this node from
+ * other processes.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { MemberSelector, MeshMember } from './types.ts';
 
@@ -8,9 +11,12 @@ export interface AnsweredCall {
 }
 
 export interface Answerers {
-  /** Feeds the breakers with the `calls` of one gather, to which `call` adds each that its member has answered or failed. */
+  /**
+   * Updates the members' circuit breakers with the outcomes of one gather. `call` appends to `calls` whenever a member answers or
+   * fails.
+   */
   record(calls: readonly AnsweredCall[]): void;
-  /** The members that offer the contract and match, including quarantined ones, ordered by name. */
+  /** The members that offer the contract and match the selector, including quarantined ones, ordered by name. */
   list(type: string, selector: MemberSelector): Promise<readonly MeshMember[]>;
   /**
    * Resolves with the member's whole answer, which the caller has to validate. `id` is the member's idempotency key. Rejects with the

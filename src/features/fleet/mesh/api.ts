@@ -1,4 +1,7 @@
-/** `FleetMesh` over any way to reach a fleet's mesh service: it checks the arguments, and turns calls into requests. */
+/**
+ * Implements `FleetMesh`, the public API for coordinated actions and gathers, on top of any transport to a fleet's mesh service.
+ * It validates the arguments and turns calls into requests.
+ */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -14,7 +17,7 @@ import type { TraceContext } from '../../../core/ports/index.ts';
 
 const CANCEL_MS = 5_000;
 
-/** Each may be repeated. */
+/** A request to the mesh service. Each is safe to repeat. */
 export type MeshRequest = { readonly op: 'mesh' } & (
   | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean; readonly trace?: TraceContext }
   | { readonly do: 'begun'; readonly id: string }

@@ -1,4 +1,8 @@
-/** A cascade: one action in phases, each of which is an `act` of other members under a key of its own. */
+/**
+ * Runs a cascade: a coordinated action that is rolled out to the mesh's members in phases. Each phase is a separate `act` with
+ * its own members and idempotency key. Members are grouped into clusters, each with a lead, and those into one sector per node. A
+ * member's class (A to E) reflects how fast it responds.
+ */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { countOf } from '../../mesh/gather/tally.ts';
@@ -8,7 +12,10 @@ interface CascadeMesh {
   act(options: ActOptions): Promise<ActResult>;
   members(): Promise<readonly MeshMember[]>;
   hasBegun(id: string): Promise<boolean>;
-  /** Which budget of the calling handler is exhausted, or null. For other callers, `act` rejects. */
+  /**
+   * Describes the exhausted budget of the calling handler, or returns null. Absent for other callers, for whom `act` rejects
+   * instead.
+   */
   readonly findExhausted?: (() => Promise<string | null>) | undefined;
 }
 
@@ -48,7 +55,10 @@ export function phaseIds(key: string): string[] {
   return PHASES['priority-first'].map((_, index) => `${key}/phase-${index + 1}`);
 }
 
-/** Members and their classes change, so a repeat first reads whom the stored phases have invited, and plans only the later ones. */
+/**
+ * Runs or resumes a cascade. Members and their classes change over time, so a repeat first reads which members the stored phases
+ * invited, and plans only the later phases.
+ */
 export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
   const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...shared } = options;
   const ids = phaseIds(key);
@@ -62,11 +72,11 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   const absent = named?.find((name) => !present.has(name));
   if (last < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
-  // A phase invites by name, and a name is unique only on its node.
+  // A phase invites members by name, and a name is unique only on its node, so reject an ambiguous selection.
   if (left.length > 0 && selectMembers(available, { ...shared, members: left.map(({ name }) => name) }).length > left.length)
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
-  // The members of a node that did not report are not listed, and may have committed.
+  // Members on nodes that did not report. They may have committed, so no later phase invites them.
   const uncertain = new Set<string>();
   const stopped = (overBudget: string): CascadeResult => ({
     completed: false,
@@ -74,7 +84,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     skipped: left.map(({ name }) => name),
     overBudget,
   });
-  // Rejecting would hide the phases that have committed.
+  // Once a phase has run, an exhausted budget is returned as a result. Rejecting would hide the phases that have committed.
   const unlessOverBudget = (error: unknown): null => {
     if (phases.length > 0 && error instanceof SkeinError && error.code === 'over-budget') return null;
     throw error;

@@ -1,4 +1,7 @@
-/** Runs one of the mesh's state machines in real time: it polls once after a burst of inputs, and at the machine's next deadline. */
+/**
+ * Runs one of the mesh's deterministic state machines in real time. It polls the machine for effects once after each burst of
+ * inputs, and at the machine's next deadline.
+ */
 import type { Machine } from '../../mesh/core/index.ts';
 import { Alarm, type MeshClock } from './alarm.ts';
 
@@ -9,7 +12,7 @@ export class Driver<Input, Effect> {
   readonly #alarm: Alarm;
   #isClosed = false;
 
-  /** `exact` is for a machine that commits. */
+  /** Use the precision `exact` for a machine that commits actions at a target time. */
   constructor(
     machine: Machine<Input, Effect>,
     clock: MeshClock,
@@ -33,7 +36,8 @@ export class Driver<Input, Effect> {
     if (this.#isClosed) return;
     const effects = this.#machine.poll(this.#clock());
     const next = this.#machine.wakeAt();
-    this.#alarm.set(next === Infinity ? null : next); // first, because an effect may bring an input
+    // Set before the effects, which may feed in an input and set the alarm again.
+    this.#alarm.set(next === Infinity ? null : next);
     for (const effect of effects) if (!this.#isClosed) this.#perform(effect);
   }
 

@@ -1,4 +1,7 @@
-/** The agents of a fleet as members of a gather. Each call is a durable message to that agent alone, so all its limits apply. */
+/**
+ * Makes a fleet's own agents targets of a gather (a scatter-gather request). Each call is a durable message to that one agent, so
+ * all of the agent's limits apply.
+ */
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
@@ -11,18 +14,18 @@ import type { Charge } from '../../flow/core/budgets.ts';
 import { idOfName } from '../../flow/send-options.ts';
 import type { HandlerOperation } from './handler-methods.ts';
 
-/** A flow, or the router of a cluster. */
+/** Submits messages to the agents. It is the flow of an embedded fleet, or the router of a cluster. */
 export interface AgentCalls extends Pick<FlowClient, 'submit' | 'result' | 'cancel' | 'status'> {
   charge(charge: Charge, key: string, partition?: number): Promise<unknown>;
 }
 
-/** The gather of a handler. Its messages have chosen ids, by which a later run finds them. */
+/** A gather that a handler started. Its messages have deterministic ids, by which a later run of the handler finds them. */
 export interface DurableGather extends HandlerOperation {
-  /** Whether it will run again, so that its messages must go on. */
+  /** Whether the gather was interrupted and will run again, in which case its messages must not be cancelled. */
   isInterrupted(): boolean;
 }
 
-/** The chosen id of a call of a durable gather. `call` is 0, or 1 for the hedge. */
+/** The deterministic message id for a call of a durable gather. `call` is 0, or 1 for the hedged duplicate. */
 export function callName(gather: string, agent: string, call: number): string {
   return `gather-${sha256Hex(gather).slice(0, 32)}-${agent}-${call}`;
 }
@@ -36,7 +39,7 @@ export function agentTarget(
 ): GatherTarget {
   const to = agent.plan.name;
   let calls = 0;
-  // A key of its own, or the contract's idempotency field would make all calls one message.
+  // Each call needs its own idempotency key. Otherwise the contract's idempotency field would merge all calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
     if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}` };
     const { agent: from, user, correlation } = durable;

@@ -1,11 +1,17 @@
-/** The calling side of `gather-wire.ts`. */
+/**
+ * The calling side of a gather (a scatter-gather request) whose members are in another process. It opens a session there, sends
+ * the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
+ */
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { gatherFrom, type GatherMethod } from './gather-method.ts';
 import type { CallOutcome, GatherExchange, OpenedSession, SessionAddress, SessionRequest } from './gather-wire.ts';
 
 const CLEANUP_MS = 5_000;
 
-/** `mesh.gather` of a fleet in another process. `idle` resolves once the fleet has heard of every gather that has ended. */
+/**
+ * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
+ * closed.
+ */
 export function gatherThrough(connection: { request: GatherExchange }): GatherMethod & { idle(): Promise<void> } {
   const cleanups = new Cleanups();
   const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
@@ -16,7 +22,7 @@ export function gatherThrough(connection: { request: GatherExchange }): GatherMe
   return Object.assign(gather, { idle: () => cleanups.idle() });
 }
 
-/** Work that goes on after a gather has returned, such as cancelling its calls. */
+/** Tracks background work that continues after a gather has returned, such as cancelling its calls. */
 export class Cleanups {
   readonly #running = new Set<Promise<unknown>>();
 
@@ -25,7 +31,7 @@ export class Cleanups {
     this.#running.add(done);
   }
 
-  /** Gives up after a few seconds. */
+  /** Waits for the tracked work, for at most `CLEANUP_MS`. */
   async idle(): Promise<void> {
     const late = Promise.withResolvers<void>();
     const timer = setTimeout(late.resolve, CLEANUP_MS);
@@ -34,7 +40,10 @@ export class Cleanups {
   }
 }
 
-/** `isLocal`: only the members that have joined through that node. */
+/**
+ * Opens a session and returns its members as targets. With `isLocal`, these are only the members that have joined through that
+ * node.
+ */
 export async function remoteTargets(
   exchange: GatherExchange,
   request: GatherRequest,
@@ -43,7 +52,7 @@ export async function remoteTargets(
   cleanups: Cleanups,
 ): Promise<GatherTarget[]> {
   const opened = (await exchange({ op: 'gather', do: 'open', request, isLocal }, ended)) as OpenedSession;
-  if (opened === null || ended.aborted) return []; // a session without calls expires
+  if (opened === null || ended.aborted) return []; // an unused session expires by itself
   const session = new RemoteSession(exchange, opened.address, ended);
   ended.addEventListener('abort', () => cleanups.add(session.close()));
   return opened.members.map((member, index) => ({ ...member, call: (signal) => session.call(index, signal) }));
@@ -53,9 +62,9 @@ class RemoteSession {
   readonly #exchange: GatherExchange;
   readonly #address: SessionAddress;
   readonly #ended: AbortSignal;
-  /** By number. */
+  /** The calls in flight, by call number. */
   readonly #open = new Map<number, PromiseWithResolvers<unknown>>();
-  /** Not sent yet. */
+  /** The calls (as member indexes) and the aborts (as call numbers) that are not sent yet. */
   #calls: number[] = [];
   #aborts: number[] = [];
   #count = 0;
@@ -95,7 +104,7 @@ class RemoteSession {
   async #write(): Promise<void> {
     this.#isWriting = true;
     try {
-      await Promise.resolve(); // the rest of the batch
+      await Promise.resolve(); // lets the other calls of this tick join the batch
       while (this.#calls.length + this.#aborts.length > 0) {
         const batch = { first: this.#count - this.#calls.length, calls: this.#calls, aborts: this.#aborts };
         [this.#calls, this.#aborts] = [[], []];

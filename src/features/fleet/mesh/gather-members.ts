@@ -1,4 +1,7 @@
-/** The joined members of this node in one gather, under its circuit breakers and its budgets. */
+/**
+ * Makes the members that have joined this node from other processes targets of a gather (a scatter-gather request), subject to
+ * their circuit breakers and the fleet's budgets.
+ */
 import { type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
@@ -39,7 +42,11 @@ export async function joinedTargets(
   }));
 }
 
-/** @throws SkeinError with the code `degraded` if the mesh would refuse an action with this priority. */
+/**
+ * Checks that the mesh is healthy enough for a gather of this priority, by the same rule as for an action.
+ *
+ * @throws SkeinError with the code `degraded` if it is not.
+ */
 export async function checkAdmission(
   { type, admission = {} }: GatherRequest,
   offering: readonly GatherTarget[],

@@ -1,4 +1,4 @@
-/** `mesh.gather` over any source of members. */
+/** Builds the public `mesh.gather` method (scatter-gather) on top of any source of members. */
 import { randomUUID } from 'node:crypto';
 import { checkArgument } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';

@@ -1,20 +1,23 @@
-/** The serving side of `gather-wire.ts`: the calls of one gather that runs in another process. */
+/**
+ * The serving side of a gather (a scatter-gather request) that runs in another process. A session calls the local members on its
+ * behalf, and buffers the outcomes until the caller polls for them. `gather-wire.ts` defines the protocol.
+ */
 import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../platform/gather-types.ts';
 import { fitting } from '../partition/requests.ts';
 import type { CallOutcome, SessionRequest } from './gather-wire.ts';
 
-/** Short, because the polls of one client share a few connections. */
+/** How long a poll waits for an outcome. It is short, because the polls of one client share a few connections. */
 const POLL_MS = 250;
-/** A caller that is silent for this long has died. */
+/** A session closes if its caller sends nothing for this long. */
 const EXPIRY_MS = 30_000;
 
 export class GatherSession {
   readonly #targets: readonly GatherTarget[];
   readonly #ended: AbortController;
-  /** By number. */
+  /** The calls in flight, by call number. */
   readonly #open = new Map<number, AbortController>();
-  /** Those after the first `#read`. */
+  /** The outcomes that the caller has not acknowledged yet. `#read` counts those that it has. */
   readonly #outcomes: CallOutcome[] = [];
   readonly #unneeded = new CancelledError('the gather no longer needs this answer');
   readonly #expiry = setTimeout(() => this.close(), EXPIRY_MS).unref();
@@ -22,7 +25,7 @@ export class GatherSession {
   #read = 0;
   #wake: (() => void) | null = null;
 
-  /** Aborts `ended` when it closes. */
+  /** The session aborts `ended` when it closes. */
   constructor(targets: readonly GatherTarget[], ended: AbortController) {
     this.#targets = targets;
     this.#ended = ended;

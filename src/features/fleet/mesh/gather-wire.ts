@@ -1,6 +1,7 @@
 /**
- * How a gather calls members in another process: a client those of a fleet, and a node those of another node. The gather opens a
- * session there, sends its calls in batches and polls for their outcomes. Every request may be repeated without repeating a call.
+ * The protocol by which a gather (a scatter-gather request) calls members in another process: from a client to a fleet, or from
+ * one node to another. The gather opens a session there, sends its calls in batches and polls for their outcomes. Every request
+ * can be repeated without repeating a call.
  */
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 
@@ -10,15 +11,17 @@ export type GatherWireRequest = { readonly op: 'gather' } & (
 );
 
 export type SessionRequest =
-  /** Calls are numbered from 0, and `first` is the number of the first of `calls`, which are indexes of members. */
+  /**
+   * Starts and aborts calls. `calls` are indexes of members. Calls are numbered from 0, and `first` is the number of `calls[0]`.
+   */
   | { readonly do: 'call'; readonly first: number; readonly calls: readonly number[]; readonly aborts: readonly number[] }
-  /** Answers with the outcomes that follow the first `after`: as soon as there is one, or after a moment. */
+  /** Long-polls for the outcomes after the first `after`. It answers as soon as there is one, or after a short timeout. */
   | { readonly do: 'read'; readonly after: number }
   | { readonly do: 'close' };
 
 export interface SessionAddress {
   readonly session: string;
-  /** Null in an embedded fleet. */
+  /** The node that has the session. Null in an embedded fleet. */
   readonly node: string | null;
 }
 

@@ -1,4 +1,8 @@
-/** The gathers of a fleet's process: its own, and those that clients and other nodes relay through it. */
+/**
+ * Runs the gathers (scatter-gather requests) of a fleet's process, and serves the sessions through which clients and other nodes
+ * call its members. A gather's targets are the fleet's agents, the members that have joined this process, and those of the other
+ * nodes.
+ */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { CancelledError, ClosedError, getField, SkeinError } from '../../../core/kernel/index.ts';
@@ -35,7 +39,7 @@ export class FleetGathers {
   readonly #options: FleetGathersOptions;
   readonly #closed = new AbortController();
   readonly #cleanups = new Cleanups();
-  /** By the id of the request. A repeat joins the listing that is under way. */
+  /** The sessions that are being opened, by request id. A repeated request shares the one in progress. */
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
   readonly #recorded = async (): Promise<void> => (await this.#options.accounts()).written();
@@ -57,7 +61,7 @@ export class FleetGathers {
         );
       return this.#opening.get(key);
     }
-    // A client of a cluster may change its node at any time.
+    // A client of a cluster may switch nodes at any time, so forward the request to the node that has the session.
     if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
       return this.#askNode(request.node, request, this.#closed.signal);
     const session = this.#sessions.get(request.session);
@@ -91,7 +95,10 @@ export class FleetGathers {
     await Promise.all(offering.flatMap(({ plan }) => [0, 1].map((call) => flow.cancel(callName(id, plan.name, call)))));
   }
 
-  /** Call it while the flow is still open: a call that is not cancelled would resume at the next start. */
+  /**
+   * Cancels all gathers. Call it while the flow is still open, because a call that is not cancelled would resume at the next
+   * start.
+   */
   close(): Promise<void> {
     this.#closed.abort(new ClosedError('the fleet is closed'));
     for (const session of this.#sessions.values()) session.close();
@@ -110,7 +117,7 @@ export class FleetGathers {
     return { address: { session, node: this.#options.cluster?.name ?? null }, members };
   }
 
-  /** `isLocal`: without the agents and the members of other nodes. */
+  /** Lists the targets of a gather. With `isLocal`, it leaves out the agents and the members of other nodes. */
   async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
     const { agents, joined } = this.#options;
     const { type } = asked;
@@ -145,7 +152,8 @@ export class FleetGathers {
     const lists = (await live()).map((node) =>
       remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, true, ended, this.#cleanups).catch(
         async (error: unknown) => {
-          // Leaving out the members of a live node would lower a quorum that is a share.
+          // Skip a node only if it has no members or has died. Leaving out the members of a live node would lower a quorum that
+          // is a share of all members.
           const hasNone = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
           if (hasNone || (!ended.aborted && !(await live()).includes(node))) return [];
           throw error;
@@ -155,11 +163,11 @@ export class FleetGathers {
     return (await Promise.all(lists)).flat();
   }
 
-  /** Waits for as long as the node has its lease. */
+  /** Sends a request to another node, and waits for as long as that node has its lease. */
   async #askNode(node: string, request: GatherWireRequest, signal: AbortSignal): Promise<unknown> {
     for (;;) {
       const asked = await this.#options.cluster!.ask({ node }, { verb: 'fleet', request }, { timeoutMs: Infinity, signal });
-      if (!asked.ok) throw lost(node); // it is starting or stopping
+      if (!asked.ok) throw lost(node); // the node is starting or stopping
       const answer = asked as unknown as FleetAnswer;
       if ('value' in answer) return answer.value;
       if ('error' in answer) throw decodeError(answer.error);

@@ -1,4 +1,7 @@
-/** Whether a member may act or answer at this moment, according to the halts and the policies of its node. */
+/**
+ * Decides whether a member of the mesh may take part in an action or answer a gather at this moment, according to its node's
+ * halts, lease and policies. A veto is the reason why it may not.
+ */
 import { join } from 'node:path';
 import type { PolicyAction, SelectiveGate } from '../../../core/governance/index.ts';
 import { ruleGate } from '../../../core/host/index.ts';
@@ -14,14 +17,14 @@ import { FLOW_REALM } from '../../flow/inspect.ts';
 import { agentAddress, operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 
-/** What a member is asked to do. */
+/** What a member is asked to do: an action or a gather, with the operation's id and the contract's type. */
 export interface Deed {
   readonly id: string;
   readonly type: string;
   readonly payload: Json;
 }
 
-/** Why the agent or joined member of this name may not do the deed, or null. */
+/** Returns why the agent or joined member of this name may not do what is asked, or null if it may. */
 export type Veto = (name: string) => string | null;
 
 export class MemberGuard {
@@ -49,7 +52,7 @@ export class MemberGuard {
     this.#halts = new HaltRegister({ path: join(home, 'halt.db') });
   }
 
-  /** Reads the halts once, for all the members that are checked at this instant. */
+  /** Returns the check for one operation. It reads the halts once, for all members that are checked at this instant. */
   vetoOf(deed: Deed): Veto {
     const halts = this.#haltsInForce();
     if (typeof halts === 'string') return () => halts;
@@ -66,7 +69,8 @@ export class MemberGuard {
     const ofCaller = caller === undefined ? undefined : haltOf(scopesOf(caller));
     if (ofCaller !== undefined) return () => ofCaller;
     const sender = caller === undefined ? `fleet:${this.#fleet}` : agentAddress(this.#fleet, caller);
-    let last: readonly [name: string, veto: string | null] = ['', null]; // the instances of an agent come in a row
+    // Caches the last result, since the instances of an agent are checked consecutively.
+    let last: readonly [name: string, veto: string | null] = ['', null];
     return (name) => {
       if (name !== last[0])
         last = [name, (halts.size > 0 ? haltOf(scopesOf(name)) : null) ?? this.#objection(sender, name, deed)];
@@ -74,13 +78,16 @@ export class MemberGuard {
     };
   }
 
-  /** Changes whenever a halt, the lease or the active policy does. */
+  /** A token that changes whenever a halt, the lease or the active policy does. */
   version(): string {
     const halts = this.#haltsInForce();
     return `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
   }
 
-  /** Tells `skein halt` when its target is a joined member, which no host knows of. */
+  /**
+   * Acknowledges halts that target a joined member (one in another process) to `skein halt`. No host knows of such members, so
+   * none would.
+   */
   acknowledgeFor(isJoined: (name: string) => boolean): void {
     this.#watch ??= watchHalts(
       { path: this.#halts.path, who: `members ${this.#fleet}` },
@@ -88,7 +95,7 @@ export class MemberGuard {
         halt: ({ scope }) =>
           [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
         left: () => [],
-        blind() {}, // `vetoOf` finds that by itself
+        blind() {}, // `vetoOf` detects an unreadable halt log itself
       },
     );
   }
@@ -98,7 +105,7 @@ export class MemberGuard {
     await this.#watch?.close();
   }
 
-  /** A description of each halt by its scope, or why nobody may act. */
+  /** Returns a description of each halt by its scope, or a string with the reason why no member may act. */
   #haltsInForce(): ReadonlyMap<string, string> | string {
     try {
       const found = this.#halts.read().inForce(null);
@@ -109,7 +116,10 @@ export class MemberGuard {
     }
   }
 
-  /** Asks the same two questions as a flow does before a handler starts. An action cannot wait for an approval. */
+  /**
+   * Checks the policies for the message and for the handler's effect, as a flow does before a handler starts. A required approval
+   * counts as a denial, because an action cannot wait for one.
+   */
   #objection(sender: string, name: string, { id, type, payload }: Deed): string | null {
     for (const gate of this.#gates)
       for (const kind of ['message', 'effect'] as const) {

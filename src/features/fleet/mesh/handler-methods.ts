@@ -1,6 +1,7 @@
 /**
- * `ctx.act`, `ctx.cascade` and `ctx.gather`. The handler calls the system agent `skein-mesh`, so it waits as a stored record like any
- * other caller, while that agent runs the operation under an id that every attempt shares.
+ * Implements `ctx.act`, `ctx.cascade` and `ctx.gather`, with which a handler starts an operation of the mesh. Each is a call of
+ * the system agent `skein-mesh`, so the handler is suspended like any other caller, while that agent runs the operation under an
+ * id that is the same in every attempt.
  */
 import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
@@ -16,7 +17,7 @@ import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './api.ts';
 import type { ActResult, CascadeResult } from './types.ts';
 
-/** After a restart, joined members need a moment to connect again. */
+/** How many attempts may find no members before that is final. After a restart, joined members need a moment to reconnect. */
 const ATTEMPTS_WITHOUT_MEMBERS = 5;
 const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict', 'degraded']);
 
@@ -25,7 +26,7 @@ interface Request {
   readonly type: string;
   readonly data: unknown;
   readonly options: unknown;
-  /** The caller. */
+  /** The calling agent, and (below) the id of the message that it is handling. */
   readonly agent: string;
   readonly message: string;
 }
@@ -37,7 +38,7 @@ export interface HandlerOperation extends Request {
 }
 
 export interface HandlerMesh {
-  /** A repeat continues the operation. `signal` ends it only if its reason is a `CancelledError`. */
+  /** Runs the operation, or resumes it if it is repeated. `signal` ends it only if its reason is a `CancelledError`. */
   run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown>;
   /** Stops what earlier runs have left open. */
   abort(operation: HandlerOperation): Promise<void>;
@@ -55,7 +56,10 @@ const MeshCall: Contract<Request> = defineContract(
   }),
 );
 
-/** Contracts cannot be stored, so a gather validates its answers by the one that a handler of this process has last used. */
+/**
+ * The contract that a handler of this process last gathered with, by `<agent> <type>`. A contract cannot be stored in a message,
+ * so the gather looks it up here to validate answers.
+ */
 export const gatheredContracts: Map<string, Contract> = new Map();
 
 const RULES = {
@@ -81,7 +85,7 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
         agent: caller,
         message: message.id,
       });
-      // A gather that was resumed in a new process did not have the contract.
+      // Validate again, because a gather that was resumed in a new process did not have the contract.
       for (const { value, member } of (result as Partial<GatherResult> | null)?.answers ?? [])
         if (contract.result?.check(value) === false) contract.result.parse(value, `the answer of ${member}`);
       return result as never;
@@ -90,19 +94,21 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
 }
 
 export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Agent {
-  // A gathered agent may gather in turn, so any limit on concurrency could deadlock. Each operation has its own time limit.
+  // A gathered agent may start a gather itself, so any limit on concurrency could deadlock. Each operation has its own timeout.
   const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
   return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
     const { kind, type } = request;
     if (mesh === undefined)
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
     const { id: own, correlation, user } = ctx.message;
-    // A cancelled call gets a new key when its caller is retried. A gather then asks again, but an action must not act again.
+    // A cancelled call gets a new idempotency key when its caller is retried. A gather then asks again, but an action must not be
+    // repeated, so it uses the message id.
     const id = handlerOperationId(
       { ...request, partition },
       kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : own,
     );
-    const { reserve: _, ...options } = request.options as Record<string, unknown>; // the caller holds it
+    // The budget reservation belongs to the calling handler.
+    const { reserve: _, ...options } = request.options as Record<string, unknown>;
     const operation = { ...request, options, id, correlation, user };
     ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));
     const result = await ctx.step(kind, ({ signal }) =>
@@ -117,7 +123,7 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
   });
 }
 
-/** For the ledger, so without any data. */
+/** Summarizes a result for the ledger, without any payload data. */
 function summarize({
   decision,
   counts,
@@ -139,6 +145,7 @@ function summarize({
   return Object.fromEntries(Object.entries(summary).filter(([, value]) => value !== undefined));
 }
 
+/** The option rules for a handler's call: without the options that a handler may not pass, and with `reserve`. */
 function storable(rules: object): OptionRules {
   return Object.fromEntries(
     Object.entries({ ...rules, reserve: findInvalidReserve }).filter(

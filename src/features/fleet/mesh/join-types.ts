@@ -1,4 +1,7 @@
-/** The public types of `joinMesh`. */
+/**
+ * The public types of `joinMesh`, with which another process becomes a member of a fleet's mesh and takes part in its coordinated
+ * actions and gathers.
+ */
 import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
 import type { ActionHandlers } from '../../flow/actions.ts';
 import type { SpendReport } from '../../flow/context.ts';

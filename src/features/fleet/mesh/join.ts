@@ -1,4 +1,4 @@
-/** `joinMesh`: checks its options and finds the fleet. */
+/** The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts` runs the members. */
 import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';

@@ -1,4 +1,7 @@
-/** Answers the requests of gathers for the members of a joined process. */
+/**
+ * In a process that has called `joinMesh`, runs the user's `answer` function for the requests of gathers, and sends the answers
+ * to the node.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
@@ -12,7 +15,7 @@ export class JoinedAnswers {
   readonly #options: Pick<JoinMeshOptions, 'offers' | 'answer'>;
   readonly #send: (line: ClientLine) => void;
   readonly #reports: SpendReports;
-  /** By the number of the call, which is unique on one connection. */
+  /** The calls in flight, by call number, which is unique on one connection. */
   readonly #open = new Map<number, AbortController>();
 
   constructor(options: Pick<JoinMeshOptions, 'offers' | 'answer'>, reports: SpendReports, send: (line: ClientLine) => void) {
@@ -31,12 +34,13 @@ export class JoinedAnswers {
       const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
       const work = async (): Promise<ClientLine> => {
         const answer = await this.#options.answer!((data ??= frozen(received(contract, payload))), ctx);
-        // The fleet and the caller parse it. Parsing here too would apply a transformation once more.
+        // Do not parse the answer with the contract here. The fleet and the caller do, and a transformation would be applied once
+        // too often.
         return { type: 'answer', call, value: acceptPayload(answer ?? null, `the answer of ${member}`) };
       };
       void work()
         .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: messageOf(error) }))
-        .then((line) => (this.#reports.hasUnsent ? nextTurn(line) : line)) // its cost goes first
+        .then((line) => (this.#reports.hasUnsent ? nextTurn(line) : line)) // lets the report of its cost be sent first
         .then((line) => !controller.signal.aborted && this.#open.delete(call) && this.#send(line));
     }
   }

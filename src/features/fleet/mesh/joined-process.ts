@@ -1,4 +1,8 @@
-/** The members of one `joinMesh` call: their member host, which commits on this process's clock, and its connection to the node. */
+/**
+ * Runs the members of one `joinMesh` call in the user's process. It keeps a connection to the fleet's member socket, reconnecting
+ * as needed, and runs a `MemberHost`, the state machine that prepares actions and commits them on this process's clock. "The
+ * node" is the fleet's process.
+ */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,7 +33,7 @@ export class JoinedProcess {
   readonly #runner: Runner;
   readonly #answers: JoinedAnswers;
   readonly #onError: (error: Error) => void;
-  /** By run, then by member. */
+  /** Why the node has forbidden members to act (a halt or a policy), by run of an action and then by member. */
   readonly #vetoes = new Map<string, Map<string, string>>();
   /** Null once all members have joined for the first time. */
   #starting: PromiseWithResolvers<void> | null = Promise.withResolvers();
@@ -39,7 +43,7 @@ export class JoinedProcess {
   #unanswered = Infinity;
   /** The labels that the members were declared with, as JSON. */
   #declared = '';
-  /** By key: the reports that are sent on each connection, until the node has stored them. */
+  /** The spending reports that the node has not confirmed yet, by key. They are sent again on each new connection. */
   readonly #unconfirmed = new Map<string, { readonly line: ClientLine; confirm(): void }>();
   readonly #reports = new SpendReports(
     (batch) =>
@@ -151,7 +155,10 @@ export class JoinedProcess {
     }
   }
 
-  /** The member host joins its members again by itself. A node that has restarted may have other labels, though. */
+  /**
+   * Joins the members after the node's `welcome`. On a reconnect the member host rejoins them by itself, unless a restarted node
+   * has other labels.
+   */
   #declare(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
     const { members, actions = [], offers = [], idempotent = false } = this.#options;
     const labels = {
@@ -173,7 +180,7 @@ export class JoinedProcess {
     for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
     this.#taken.clear();
     for (const { line } of this.#unconfirmed.values()) this.#send(line);
-    this.#driver.handle({ type: 'closed' }); // makes it connect now
+    this.#driver.handle({ type: 'closed' }); // makes the member host reconnect now
   }
 
   #perform(effect: HostEffect): void {
@@ -200,7 +207,7 @@ export class JoinedProcess {
     else this.#starting.reject(error);
   }
 
-  /** The lines of one turn of the event loop share a write. */
+  /** Sends a line, batching all lines of one turn of the event loop into one write. */
   #sendInTurn(line: ClientLine): void {
     const socket = this.#socket;
     if (socket?.writableCorked === 0) {
@@ -210,7 +217,10 @@ export class JoinedProcess {
     this.#send(line);
   }
 
-  /** The turn after the last confirmation lets the outcomes through that have waited for it. */
+  /**
+   * Waits until the spending reports are confirmed, and then one more turn of the event loop for the outcomes that were waiting
+   * for them.
+   */
   async #flushSpending(): Promise<void> {
     if (this.#socket === null || (!this.#reports.hasUnsent && this.#unconfirmed.size === 0)) return;
     const done = new AbortController();
@@ -226,13 +236,13 @@ export class JoinedProcess {
     return (this.#leaving ??= (async (): Promise<void> => {
       clearTimeout(this.#retry);
       this.#answers.cancelAll();
-      await Promise.resolve(); // `commit` may be the caller
+      await Promise.resolve(); // yield first, since the user's `commit` may be the caller
       await this.#flushSpending();
       for (const name of this.#options.members) this.#driver.handle({ type: 'leave', name });
       this.#driver.poll();
       await this.#runner.close('its process has left the mesh');
       await this.#flushSpending();
-      this.#driver.poll(); // the last reports
+      this.#driver.poll(); // sends the last reports
       this.#driver.close();
       const socket = this.#socket;
       if (socket === null) return;

@@ -1,10 +1,13 @@
-/** The ledger entry for each stored part of an operation. The outcomes of the members may be many, so it has their hash. */
+/**
+ * Builds the ledger entry for each stored part (begin, decision, result) of a coordinated action in the mesh. There may be many
+ * members, so the result's entry has only a hash of their outcomes.
+ */
 import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { OperationRecords } from '../../mesh/core/index.ts';
 
 export const PARTS = ['begin', 'decision', 'result'] as const;
 
-/** `records` must have the part. */
+/** The operation's records must include `part`. */
 export function ledgerEntry(id: string, part: keyof OperationRecords, { begin, decision, result }: OperationRecords): Json {
   const entry = (fields: object): Json => copyJson({ operation: id, part, ...fields }, 'a ledger entry');
   if (part === 'begin') return entry({ action: begin!.action, digest: begin!.digest, sectors: begin!.sectors });

@@ -1,4 +1,8 @@
-/** The member host of a connection that speaks the plain line protocol. It runs in the node, so that a client needs little logic. */
+/**
+ * Serves a mesh client that speaks the plain JSON-lines member protocol (docs/reference/member-protocol.md). It runs that
+ * client's `MemberHost` state machine inside the fleet's process, and translates its effects into `prepare`, `commit` and `abort`
+ * lines, so that the client needs little logic.
+ */
 import { randomUUID } from 'node:crypto';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { wallSkew } from './alarm.ts';
@@ -9,8 +13,9 @@ import { brief } from './runner.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
+/** The state of one run of a coordinated action. `vetoes` says why a halt or a policy forbids a member to act. */
 interface Run {
-  /** The last step that the client was told to take, for the members that have not ended. */
+  /** The last step that the client was instructed to take, for each member that has not finished. */
   readonly told: Map<string, 'prepare' | 'commit'>;
   readonly vetoes: Map<string, string>;
 }
@@ -29,7 +34,7 @@ export class LineHost {
     this.#sector = sector;
     this.#id = id;
     this.#send = send;
-    // The client hears the decision at once, and waits for the target time on its own clock.
+    // With an infinite lead, the client gets the commit decision at once, and waits for the target time on its own clock.
     const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
     this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
     this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped });
@@ -53,7 +58,10 @@ export class LineHost {
     for (const name of names) if (this.#names.delete(name)) this.#driver.handle({ type: 'leave', name });
   }
 
-  /** A report that does not fit what the member was told is ignored: it may have crossed an `abort`. */
+  /**
+   * Handles a client's report. One that does not match the member's current step is ignored, since it may have crossed an
+   * `abort`.
+   */
   report(line: ReportLine): void {
     const { run, member: name } = line;
     const { told, vetoes } = this.#runs.get(run) ?? {};
@@ -117,7 +125,7 @@ export class LineHost {
   #veto(run: string, names: readonly string[], reason: string): void {
     const { told, vetoes } = this.#runs.get(run) ?? {};
     for (const name of names) vetoes?.set(name, reason);
-    // Only the client knows whether this comes in time.
+    // Members that were already instructed to commit get an `abort`. Only the client knows whether it arrives in time.
     const members = names.filter((name) => told?.get(name) === 'commit');
     if (members.length > 0) this.#send({ type: 'abort', run, members, reason });
     for (const name of names) if (told?.get(name) !== 'commit') this.#refuse(run, name, reason);

@@ -1,4 +1,7 @@
-/** JSON lines on a socket, with a limit on the length of a line in both directions. */
+/**
+ * Reads and writes JSON lines on the socket between a fleet and the processes that join its mesh, with a limit on the length of a
+ * line.
+ */
 import type { Socket } from 'node:net';
 import { PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';

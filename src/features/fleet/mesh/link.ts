@@ -1,19 +1,22 @@
-/** What the mesh of a cluster's node needs of the cluster. An embedded fleet has no link. */
+/**
+ * The interface through which a cluster node's part of the mesh (its sector) uses the cluster: frames to and from the root, which
+ * coordinates all sectors, and shared storage. An embedded fleet has no link.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 
 export interface MeshLink {
   readonly node: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Called when the mesh is first used. Again only if it rejected. `onRestored` comes before any frame. */
+  /** Called when the mesh is first used, and again only if it rejected. `onRestored` is called before any frame is delivered. */
   start(handlers: {
     onRestored(record: SectorRecord | null): void;
     onFrame(frame: Frame): void;
     onRootChanged(): void;
   }): Promise<void>;
-  /** May drop the frame. Never delivers before it has returned. */
+  /** Sends a frame to the root. It may drop the frame, and never delivers it synchronously. */
   sendRoot(frame: Frame): void;
-  /** Writes each given part unless the operation has it, and resolves with all of its parts. */
+  /** Writes each given part of an operation unless it is already stored, and resolves with all stored parts. */
   store(id: string, records: OperationRecords): Promise<OperationRecords>;
   /** Replaces this node's record, and appends the entry to the ledger. */
   storeSector(record: SectorRecord, entry: Json): Promise<void>;

@@ -1,4 +1,7 @@
-/** The node's side of one connection to its member socket. Nothing that a client sends affects another connection. */
+/**
+ * The fleet's side of one connection to its member socket, over which another process joins the mesh to take part in coordinated
+ * actions and gathers. Nothing that a client sends affects another connection.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { InvalidDataError, type Json, messageOf } from '../../../core/kernel/index.ts';
@@ -12,7 +15,9 @@ import type { HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
 const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
-/** A member may be late, and a veto is still of use then. */
+/**
+ * How long after an action's target time halts and policies are still watched. A member may be late, so a veto can still stop it.
+ */
 const WATCH_AFTER_MS = 1_000;
 
 interface OpenCall {
@@ -24,11 +29,14 @@ interface OpenCall {
 }
 
 export class MemberConnection {
-  /** The value of `HOST_LABEL` of its members. */
+  /** Identifies this connection in the `HOST_LABEL` label of its members. */
   id: string = randomUUID();
   readonly #socket: Socket;
   readonly #sector: Sector;
-  /** A client has one or the other: `joinMesh` runs its own member host, and exchanges frames. */
+  /**
+   * Only one of `#lines` and `#frames` is set. A plain client sends protocol lines, whereas `joinMesh` runs its own member host
+   * and exchanges frames.
+   */
   #lines: LineHost | null = null;
   #frames: { readonly link: HostLink; readonly watch: VetoWatch } | null = null;
   readonly #calls = new Map<number, OpenCall>();
@@ -50,7 +58,7 @@ export class MemberConnection {
     });
   }
 
-  /** The calls of one gather that are made in one tick share a line. */
+  /** Calls a member for a gather. The calls of one gather that are made in the same tick are sent as one line. */
   ask(member: string, { id, type, payload }: Deed, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
@@ -120,7 +128,7 @@ export class MemberConnection {
     const watch = new VetoWatch(guard, clock, (run, members, reason) => this.#send({ type: 'veto', run, members, reason }));
     const receive = (frame: Frame): void => {
       const message = frame.message as SectorToHost | undefined;
-      // A veto goes ahead of the frame that it concerns.
+      // Check for vetoes first, so that a veto is sent ahead of the frame that it concerns.
       if (message?.type === 'prepare')
         watch.add(
           message.run,

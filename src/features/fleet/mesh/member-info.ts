@@ -1,13 +1,16 @@
-/** Members as users see them. The protocol knows only labels, so the rest of a member's declaration travels in labels with a `$`. */
+/**
+ * Converts the mesh's internal member records into the public `MeshMember`. The mesh protocol knows only labels, so the rest of a
+ * member's declaration travels in reserved labels that start with `$`.
+ */
 import type { Agent } from '../../flow/index.ts';
 import type { MemberInfo } from '../../mesh/core/index.ts';
 import type { MeshMember } from './types.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** The acting agent that a member is an instance of. */
+/** The label that names the agent of which a member is an instance. */
 export const AGENT_LABEL = '$agent';
-/** The connection of a member that has offers. */
+/** The label that identifies the connection of a member that answers gathers. */
 export const HOST_LABEL = '$host';
 
 export function offerLabels(host: string, offers: readonly string[], idempotent: boolean): Labels {
@@ -37,7 +40,9 @@ export function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
   };
 }
 
-/** An agent that handles messages. It is not bound to a node, and nothing is measured of it. */
+/**
+ * Describes an ordinary message-handling agent as a member. It is not bound to a node, and has no latency or clock measurements.
+ */
 export function handlingMember({ plan, offers, isIdempotent }: Agent): MeshMember {
   const declared = { labels: {}, actions: [], offers: offers.map(({ type }) => type), idempotent: isIdempotent };
   const measured = { impedanceMs: null, class: null, clockOffsetMs: null, clockBoundMs: null };

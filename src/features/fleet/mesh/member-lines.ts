@@ -1,4 +1,7 @@
-/** The lines of a node's member socket. docs/reference/member-protocol.md describes all but those that only `joinMesh` uses. */
+/**
+ * Defines and validates the JSON lines on a fleet's member socket, over which other processes join its mesh.
+ * docs/reference/member-protocol.md describes all but those that only `joinMesh` uses.
+ */
 import {
   checkOptions,
   InvalidDataError,
@@ -11,7 +14,7 @@ import {
 import { someLabels } from '../../flow/agent.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';
 
-/** The version of what `joinMesh` and a node exchange. */
+/** The version of the protocol between `joinMesh` and a fleet. */
 export const FRAMES_VERSION = 1;
 
 type Names = readonly string[];
@@ -83,7 +86,7 @@ export const aConflictType: OptionRule = is.oneOf(
   'CAPABILITY_MISMATCH',
   'HASH_MISMATCH',
 );
-/** Also accepts none. */
+/** Validates labels, and also accepts an empty object. */
 export const anyLabels: OptionRule = (value, name) =>
   isPlainObject(value) && Object.keys(value).length === 0 ? null : someLabels(value, name);
 
@@ -125,7 +128,7 @@ export function parseClientLine(text: string): ClientLine {
   return line as ClientLine;
 }
 
-/** The names that a joined member may not have: those of the fleet's agents, and of their instances. */
+/** Returns those of `names` that a joined member may not use: the names of the fleet's agents and of their instances. */
 export function reservedAmong(names: Names, agents: Names): string[] {
   return names.filter((name) => agents.includes(name.replace(/\.\d+$/, '')));
 }

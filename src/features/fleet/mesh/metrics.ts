@@ -1,4 +1,4 @@
-/** The counters of coordinated actions, on the node that was asked to conduct them. */
+/** Updates the metrics of the mesh's coordinated actions. They are counted on the node that received the `act` request. */
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type { ActResult } from './types.ts';
 
