@@ -13,7 +13,7 @@ const FAILURES: ReadonlySet<string> = new Set(['message-failed', 'deadlock', 'ca
 
 type Held = Pick<ApprovalRequest, 'id' | 'reason' | 'correlation'>;
 
-/** `pending` covers queued, running, and paused by a halt or a budget. `held` waits for a person. */
+/** `pending` covers queued, running, and paused by a halt or a budget. A `held` message waits for a person's approval. */
 export type MessageState = { readonly id: string } & (
   | { readonly state: 'pending' | 'cancelled' }
   | { readonly state: 'held'; readonly approvals: readonly Pick<Held, 'id' | 'reason'>[] }
@@ -31,7 +31,7 @@ export interface MessageOptions {
 
 export class MessageClient {
   readonly fleet: string;
-  /** Those that the fleet accepts or offers, by a name that is unique and has no dot. */
+  /** The contracts that the fleet accepts or offers, by a name that is unique and has no dot. */
   readonly contracts: ReadonlyMap<string, ListedContract>;
   readonly #connection: FleetConnection;
   readonly #waiters: ResultWaiters;
@@ -77,7 +77,9 @@ export class MessageClient {
     throw new SkeinError('invalid-data', `nothing was sent: message ${id} has the same idempotency key, but different data`);
   }
 
-  /** Waits up to `waitMs` for the end of the message. Rejects with the code `not-found` for an unknown id. */
+  /**
+   * Returns the message's state, after waiting up to `waitMs` for it to end. Rejects with the code `not-found` for an unknown id.
+   */
   async state(id: string, signal: AbortSignal, waitMs = 0): Promise<MessageState> {
     const outcome = await this.#waiters.outcome(id, waitMs, signal);
     if (outcome === null) {
@@ -102,13 +104,13 @@ export class MessageClient {
     }
   }
 
-  /** Also cancels the work that it has caused. Resolves with its state, which stays as it was if it had ended. */
+  /** Cancels a message and the work that it has caused. Resolves with its state, which is unchanged if it had already ended. */
   async cancel(id: string, signal: AbortSignal): Promise<MessageState> {
     await this.#connection.request({ op: 'cancel', id, ...this.#sender }, signal);
     return this.state(id, signal, LOOK_MS);
   }
 
-  /** All who wait share one request. */
+  /** Reads the pending approvals. Concurrent callers share one request. */
   #readHeld(): Promise<readonly Held[]> {
     return (this.#held ??= this.#connection.request<Held[]>({ op: 'approvals' }).finally(() => (this.#held = null)));
   }

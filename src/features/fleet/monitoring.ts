@@ -12,7 +12,7 @@ export async function metricsOf(
   ofMemory: Readonly<Record<string, number>>,
   isStoreFailing = false,
 ): Promise<string> {
-  // While the store fails, the other metrics are needed most.
+  // Skip the agents' status while the store is failing, so that the other metrics, which matter most then, are still served.
   const { agents } = isStoreFailing ? { agents: [] } : await flow.status();
   const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead, breaker, awaitingBudget = 0 }) =>
     Object.entries({

@@ -4,10 +4,11 @@ import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index
 import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
 
+/** The realm of the host that stores an embedded fleet's coordinated actions. */
 export const OPERATION_REALM = 'actions';
-/** In a fleet's directory: the requests that are too large for its socket. */
+/** The folder, in a fleet's directory, for requests that are too large for its socket. */
 export const REQUEST_FOLDER = 'requests';
-/** The id of an input ends with its partition, as two hexadecimal digits. */
+/** The limit exists because the id of an input ends with its partition, as two hexadecimal digits. */
 export const PARTITIONS_MAX = 256;
 
 export const aFleetName: OptionRule = is.matching(
@@ -35,7 +36,10 @@ export function partitionHost(fleet: string, partition: number): string {
   return partition === 0 ? fleet : `${fleet}/${partition}`;
 }
 
-/** The partitions that a cluster was created with, and those that were added since, which have a lease each. */
+/**
+ * Counts a cluster's partitions: those that it was created with, and those that were added later, which are found by their
+ * leases.
+ */
 export function partitionCount(
   fleet: { readonly name: string; readonly partitions: number },
   leases: readonly { readonly host: string }[],
@@ -70,12 +74,15 @@ export interface OperationCaller {
   readonly partition: number;
 }
 
-/** The id names the caller, so that every node knows whose halts, policy and budget apply. */
+/**
+ * The id of a mesh operation that a handler starts. It names the caller, so that every node knows whose halts, policy and budget
+ * apply.
+ */
 export function handlerOperationId({ agent, message, partition }: OperationCaller, call: string): string {
   return `skein-handler/${agent}/${message}/${partition}/${call}`;
 }
 
-/** Null for an operation that no handler has started. */
+/** Parses the caller from an operation's id. Returns null if no handler started the operation. */
 export function operationCaller(id: string): OperationCaller | null {
   const [, agent, message, partition] = /^skein-handler\/([a-z\d-]+)\/([\da-f]{32})\/(\d+)\//.exec(id) ?? [];
   return agent === undefined ? null : { agent, message: message!, partition: Number(partition) };

@@ -39,7 +39,7 @@ async function startInstance(
   const onFailed = ({ message: detail }: Error): void => {
     if (report === undefined) process.emitWarning(detail, 'SkeinWarning');
     else report({ kind: 'crashed', detail });
-    close().catch(() => {}); // the failure is reported
+    close().catch(() => {}); // the original failure is already reported
   };
   const context = { definition, how, report, telemetry, stopping, onFailed };
   const backend = await (how.store === undefined

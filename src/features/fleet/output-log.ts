@@ -1,4 +1,4 @@
-/** The output log and the subscription cursors of a fleet in this process. */
+/** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
 import { OverloadedError } from '../../core/kernel/index.ts';
 import type { Flow } from '../flow/index.ts';
 import { CURSOR_ROOM, type CursorMove, MoveCursor } from './core/index.ts';
@@ -29,11 +29,13 @@ export class LocalOutputLog implements OutputLog {
   async read(after: number, wait: boolean): Promise<readonly LoggedOutput[]> {
     const { promise: arrival, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, WAIT_MS);
-    this.#waiting.add(resolve); // before the read, so that no output slips in between
+    this.#waiting.add(resolve); // registered before the read, so that an output that arrives meanwhile is not missed
     try {
       const page = await (await this.#flow).outputs(after);
       if (page.length === 0 && wait) await arrival;
       if ((page.at(-1)?.number ?? after) === after + page.length) return page;
+      // The numbers have gaps. `follows` lets the subscriber tell outputs that were evicted from the log from those that were
+      // erased.
       const { first } = (await (await this.#flow).status()).outputs;
       return page.map((output, i) => ({
         ...output,
@@ -49,7 +51,7 @@ export class LocalOutputLog implements OutputLog {
     return this.#move({ name, after: number, how: 'advance' });
   }
 
-  /** Ends the reads that wait. */
+  /** Wakes the reads that are waiting for an output. */
   wake(): void {
     for (const resolve of this.#waiting) resolve();
   }

@@ -1,4 +1,8 @@
-/** `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget`, on top of any store of memories. */
+/**
+ * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`. A
+ * recall is a durable step that stores only the ids of the memories. A learn is committed with its handler, and then applied by
+ * the system agent `skein-memory`.
+ */
 import { memory } from '../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
@@ -27,26 +31,32 @@ export type PendingLearn = memory.LearnRequest & { readonly user?: string };
 export interface RecallStore {
   /** The ids of the best matches, best first. */
   search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]>;
-  /** Null once it is erased. Synchronous, so that a handler that runs again reaches its next stored step without a pause. */
+  /**
+   * Returns a memory, or null once it is erased. It is synchronous, so that a replaying handler reaches its next stored step
+   * without a pause.
+   */
   read(id: string): memory.EngramRecord | null;
-  /** Of a replica: fetches what other nodes have learned. */
+  /** For a replica in a cluster: fetches what other nodes have learned. */
   catchUp?(signal: AbortSignal): Promise<void>;
   /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
-  /** Revises a memory, or erases it if `revision` is null. False if the caller cannot see such a memory. */
+  /** Revises a memory, or erases it if `revision` is null. Returns false if the caller cannot see such a memory. */
   change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
-  /** The store of one agent, if that is not this one. */
+  /** The store for one agent, which may differ from this one if the agent is placed in a region. */
   of?(agent: string): RecallStore;
-  /** Holds requests until they are learned, so that their text is not in the fleet's history. */
+  /** Keeps requests until they are learned, so that their text stays out of the fleet's history. */
   readonly pending: {
-    /** `item` is the key of the flow's item whose handler is about to commit it. */
+    /** `item` is `<agent>/<message id>` of the handler that is about to commit the request. */
     put(key: string, request: PendingLearn, item: string): Promise<void>;
     get(key: string): Promise<PendingLearn>;
     remove(key: string): Promise<void>;
   };
 }
 
-/** By the context of a metered agent: its memory, for the programs that it starts, and the id of its cluster. */
+/**
+ * Maps the context of a metered agent (one that starts costly programs, such as a coding agent) to its memory and the id of its
+ * cluster, for those programs.
+ */
 export const fleetMemories: WeakMap<
   object,
   { readonly store: RecallStore; readonly fleet: string; readonly cluster: string | undefined }
@@ -56,7 +66,10 @@ const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'stora
 
 export const MEMORY_AGENT = 'skein-memory';
 
-/** What `ctx.learn` emits. The memory has a store of its own, so this message is the outbox between the two. */
+/**
+ * The message that `ctx.learn` emits. The memory has its own store, so this message acts as a transactional outbox between the
+ * two.
+ */
 export const Learn: Contract<{ author: string; key: string }> = defineContract(
   'skein.intent.learn.v1',
   Type.Object({ author: Type.String(), key: Type.String({ pattern: '^[0-9a-f]{64}$' }) }),
@@ -99,7 +112,7 @@ export function memoryMethods(
       const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)).catch(markStorage), {
         ledger: true,
       });
-      // The step may have run on another node.
+      // The step may have run on another node, so this replica may not have the memories yet.
       if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
       const found = ids.flatMap((id) => store.read(id) ?? []);
       return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
@@ -107,7 +120,7 @@ export function memoryMethods(
     learn(fact) {
       const given = accepted(memory.LearnIntent, fact, 'the argument of learn()');
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
-      // The same in a replay, and different for an attempt that learns something else.
+      // The key is the same in a replay, and different for an attempt that learns something else.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
@@ -119,7 +132,7 @@ export function memoryMethods(
   };
 }
 
-/** A contested fact lists all its rivals, also those that the tags of a request have excluded. */
+/** A contested fact lists all its competing values. This removes those that the request's tags have excluded from the results. */
 function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
   const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
   return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
@@ -149,7 +162,9 @@ export function callerOf(
   return { agent: address, userKey: message.user, correlation: message.correlation, idempotencyKey, signal };
 }
 
-/** A full disk or a failing store is not the message's fault. */
+/**
+ * Rethrows an error, marking a full disk or a failing store as a storage failure, so that it does not count against the message.
+ */
 function markStorage(error: unknown): never {
   for (let one = error; one instanceof Error; one = one.cause)
     if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message))

@@ -1,6 +1,7 @@
 /**
- * A `MessageAccess` in another process, over any way to make a request: the command socket of a fleet, or the link to a partition.
- * The reads of all streams share a few long polls.
+ * Implements `MessageAccess` (looking up, streaming, signalling and approving messages) for a fleet in another process, over any
+ * request transport: a fleet's command socket, or the link to a partition. The reads of all streams are multiplexed onto a few
+ * long polls.
  */
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -19,7 +20,7 @@ import { decodeError, encodeError } from './wire.ts';
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
 
-/** By the position of the cursor. */
+/** The answer to a poll: pages, each with the index of its cursor in the request. */
 type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
@@ -51,7 +52,7 @@ export class AccessServer {
     return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
   }
 
-  /** Answers as soon as one stream has something, or after a moment. */
+  /** Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. */
   async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const [stop, timer] = [new Stop(), setTimeout(resolve, POLL_MS)];
@@ -67,7 +68,7 @@ export class AccessServer {
         )
         .then(() => resolve());
     await promise;
-    await nextTurn(); // for the other streams of the same commit
+    await nextTurn(); // lets the other streams of the same commit arrive
     stop.stop();
     clearTimeout(timer);
     this.#polls.delete(poll);
@@ -85,7 +86,7 @@ interface Read {
 
 class StreamPolls {
   readonly #request: Request;
-  /** By poll: the reads that it is responsible for. */
+  /** The polls in flight, by id, each with the reads that it serves. */
   readonly #polls = new Map<string, readonly Read[]>();
   #unasked: Read[] = [];
 
@@ -106,7 +107,10 @@ class StreamPolls {
     if (this.#unasked.push(read) === 1) setImmediate(() => void this.#poll());
   }
 
-  /** If all polls are waiting, the new one replaces the smallest, so that quiet streams never hold up a lively one. */
+  /**
+   * Starts a poll for the queued reads. At `POLLS_MAX`, it replaces the smallest poll and takes over its reads, so that idle
+   * streams never block an active one.
+   */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
     const unasked = this.#unasked.filter(isOpen);

@@ -1,6 +1,6 @@
 /**
- * `ctx.call` for a contract that no agent of the fleet offers. The caller calls the system agent `skein-call` instead, so it waits
- * as a stored record like any other caller, while that agent asks the other shards.
+ * Implements `ctx.call` for a contract that no agent of the fleet offers. The handler calls the system agent `skein-call`
+ * instead, and is suspended like any other caller, while that agent forwards the request to a shard or another fleet.
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../core/protocol/index.ts';
 import { CALL_AGENT } from '../flow/core/plan.ts';
@@ -52,7 +52,7 @@ export function callMethods(
 }
 
 export function callAgent(remote: RemoteCalls): Agent {
-  // Each restart of the fleet during a call costs an attempt.
+  // Allow many attempts, because each restart of the fleet during a call uses one.
   const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;
   return agent(CALL_AGENT, options, async ({ caller, type, data }, ctx) => {
     const { result, by } = await remote.call(type, data, callerOf(ctx, caller));

@@ -1,4 +1,7 @@
-/** Replays a fleet's recorded messages. Steps, calls and the ids of recalls come from the journal; only the memories are read. */
+/**
+ * Replays a fleet's recorded messages against its current code. Steps, calls and the ids of recalled memories come from the
+ * journal; only the memories' content is read from the live store.
+ */
 import { basename } from 'node:path';
 import { checkOptions, is } from '../../core/kernel/index.ts';
 import { isSystemAgent } from '../flow/core/index.ts';
@@ -36,7 +39,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   }
 }
 
-/** Tests the open messages of these partitions against the definition. The fleet may be running. */
+/** Checks that the unfinished messages of these partitions still replay with this definition. The fleet may be running. */
 export async function checkFleet(
   definition: FleetDefinition,
   partitions: readonly OpenMessageStore[],

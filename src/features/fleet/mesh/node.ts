@@ -1,4 +1,9 @@
-/** The mesh in the process of a fleet or node: its coordinator, the hosts of its acting agents, and the processes that have joined. */
+/**
+ * Runs the mesh (coordinated actions and gathers) in the process of a fleet or cluster node. It drives the sector coordinator,
+ * the state machine for this process's members, and connects it to storage, to the fleet's acting agents, and to the processes
+ * that have joined over the socket. In a cluster, one elected root coordinates all sectors. A survey is a query about members,
+ * which can also quarantine or heal them.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -35,7 +40,7 @@ const [ROOT_WAIT_MS, ROOT_POLL_MS] = [60_000, 20];
 export interface MeshNodeOptions {
   readonly definition: FleetDefinition;
   readonly home: string;
-  /** Absent in an embedded fleet. */
+  /** The connection to the rest of the cluster. Absent in an embedded fleet. */
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
@@ -127,7 +132,7 @@ export class MeshNode implements Sector {
     socket.once('close', () => this.#connections.delete(connection));
   }
 
-  /** A repeat of an open request joins it. */
+  /** Starts a coordinated action. A repeat of a request that is still open shares its result. */
   act(request: protocol.ActRequest, local: boolean): Promise<ActResult> {
     const { id } = request;
     const digest = sha256Hex(canonicalJson([request.action, request.payload]));
@@ -139,7 +144,7 @@ export class MeshNode implements Sector {
     const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, isCancelled: false };
     this.#acts.set(id, act);
     const begin = async (): Promise<void> => {
-      await this.#store(); // opening it takes longer than the protocol expects of a write
+      await this.#store(); // open the store first, since that takes longer than the protocol allows for a write
       const members = request.members === undefined ? {} : { members: await this.#expand(request.members, local) };
       this.#driver.handle({ type: 'act', request: { ...request, ...members }, local });
       if (act.isCancelled) this.cancel(id);
@@ -176,7 +181,7 @@ export class MeshNode implements Sector {
     return [...handling, ...others].toSorted(byName);
   }
 
-  /** Resolves with the names of the members whose state has changed. */
+  /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
   async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
     const selection = names === undefined ? {} : { members: await this.#expand(names, false) };
     const { members, sectors = [] } = await this.#survey(selection, { [how]: true });
@@ -226,7 +231,7 @@ export class MeshNode implements Sector {
     await Promise.allSettled([...this.#acts.values()].map(({ promise }) => promise));
   }
 
-  /** Resolves when the store is closed. `aborted`: when the agents have aborted what they had prepared. */
+  /** Resolves when the store is closed. The returned `aborted` resolves when the agents have aborted what they had prepared. */
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closed ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
@@ -242,7 +247,7 @@ export class MeshNode implements Sector {
     return { aborted };
   }
 
-  /** The calls of a gather are made together, so they share one reading of the halts. */
+  /** Caches the halt and policy check for one tick, so that the calls of a gather share one reading of the halts. */
   #vetoInThisTick(deed: Deed): Veto {
     if (this.#veto?.id === deed.id) return this.#veto.of;
     queueMicrotask(() => (this.#veto = null));
@@ -315,7 +320,10 @@ export class MeshNode implements Sector {
     return act;
   }
 
-  /** Without a root the coordinator would answer for this node alone, so this waits for one. */
+  /**
+   * Runs a survey of the whole mesh. It waits for a link to the root, without which the coordinator would answer for this node
+   * alone.
+   */
   async #survey(selection: protocol.MemberSelection, mode: SurveyMode = {}): Promise<protocol.SurveyAnswer> {
     const isWhole = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
     for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
@@ -334,7 +342,7 @@ export class MeshNode implements Sector {
     return answer.promise;
   }
 
-  /** Replaces the name of an agent by those of its instances, if it has any. */
+  /** Replaces the name of an agent with the names of its instances, if it has any. */
   async #expand(names: readonly string[], local: boolean): Promise<string[]> {
     const lists = names.map(async (name) => {
       if (!this.agents.includes(name)) return [name];

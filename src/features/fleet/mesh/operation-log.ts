@@ -1,4 +1,7 @@
-/** The durable store of an embedded fleet's operations: a host of its own in the state directory, with its own ledger. */
+/**
+ * Stores the coordinated actions and the quarantines of an embedded fleet's mesh. It runs a separate host in the state directory,
+ * with its own store and ledger. (A cluster stores them in PostgreSQL instead.)
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -27,7 +30,7 @@ export function hasOperationLog({ name }: FleetDefinition, home: string): boolea
 export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
   const rooms = [(): OperationRoom => new OperationRoom()];
   const kept = retention === undefined ? {} : { retention };
-  // It starts no effect, so no policy applies to it.
+  // This host starts no effects, so it needs no policy.
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...kept });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
   return {

@@ -1,4 +1,7 @@
-/** The actor that stores the operations of an embedded fleet's mesh. Each part of an operation is written once, with a ledger entry. */
+/**
+ * The actor that stores the operations (coordinated actions) of an embedded fleet's mesh. Each part of an operation (begin,
+ * decision, result) is written once, with a ledger entry. The oldest operations are evicted.
+ */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
@@ -6,10 +9,12 @@ import { type Contract, defineContract, Type } from '../../../core/protocol/inde
 export const OPERATION_ROOM = 'operations';
 /** Keyed by `<part>/<id>`. */
 export const PART_TABLE = 'part';
-/** The key of the sector's record in that table. Unlike a part, it is replaced and never expires. */
+/**
+ * The key, in the same table, of the record with the members' quarantines. Unlike a part, it is overwritten and never expires.
+ */
 export const SECTOR_KEY = 'sector';
 const INDEX_TABLE = 'index';
-const OPERATIONS_MAX = 10_000; // each has a small index record that is read when the store opens
+const OPERATIONS_MAX = 10_000; // bounded, because each has a small index record that is loaded when the store opens
 
 interface PartWrite {
   readonly id: string;
@@ -30,7 +35,7 @@ export class OperationRoom implements Room {
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [StorePart];
   readonly coldTables: readonly string[] = [PART_TABLE];
-  /** Oldest first. */
+  /** The stored parts of each operation, oldest first. */
   readonly #index = new Map<string, Indexed>();
   #order = 0;
 

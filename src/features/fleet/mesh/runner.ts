@@ -1,4 +1,8 @@
-/** Calls the `prepare`, `commit` and `abort` of members that share these functions, as a member host tells it to. */
+/**
+ * Calls the user's `prepare`, `commit` and `abort` functions for a group of mesh members that share them, as the `MemberHost`
+ * state machine instructs, and reports the outcomes. T is an action's target time, at which all members commit. The commit path
+ * avoids extra work, so that their calls stay close together.
+ */
 import { CancelledError, checkArgument, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
@@ -9,26 +13,30 @@ import { forEachWithin } from './spin-limit.ts';
 import type { Spend } from '../../flow/core/index.ts';
 import { acceptSpend } from '../../flow/usage.ts';
 
-const REASON_CHARS_MAX = 500; // it is stored for each member
+const REASON_CHARS_MAX = 500; // short, because a reason is stored for each member
 
 export interface RunnerOptions {
   readonly handlers: ActionHandlers;
   readonly actions: readonly Contract[];
   readonly clock: MeshClock;
   readonly spinLimitMs: number;
-  /** Asked right before a batch of `prepare` or `commit` calls: why a member may not, or null. Null if all may. */
+  /**
+   * Called right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed, and otherwise a function
+   * that gives each member's reason not to, or null.
+   */
   readonly vetoOf: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
   readonly spend: (id: string, spend: Required<Spend>) => void;
-  /** An error that is part of no outcome. */
+  /** Reports an error that belongs to no member's outcome. */
   readonly warn: (detail: string) => void;
 }
 
+/** One run of an action. `seats` has the state of each member, and `staged` caches the members that will commit at T. */
 interface Run {
   readonly operation: HostOperation;
   readonly payload: unknown;
   readonly spend: ActionContext['spend'];
-  /** Why the payload violates this process's contract. */
+  /** Why the payload violates this process's contract, or null if it is valid. */
   readonly invalid: string | null;
   readonly seats: Map<string, Seat>;
   staged?: { readonly names: readonly string[]; readonly seats: readonly Seat[] };
@@ -39,7 +47,7 @@ export class Runner {
   readonly #runs = new Map<string, Run>();
   /** The calls of `abort` that have not ended. */
   readonly #aborting = new Set<Promise<void>>();
-  /** Each reports the commits of one batch that are being held back. */
+  /** One function for each batch of commits whose reports are being delayed. Calling it sends them. */
   readonly #releases = new Set<() => void>();
   #isClosed = false;
 
@@ -60,7 +68,7 @@ export class Runner {
     else this.#commit(seats, effect.quietUntil);
   }
 
-  /** Aborts what is open. Resolves when the calls of `abort` that this starts have ended. */
+  /** Aborts all open actions. Resolves when the resulting calls of `abort` have ended. */
   async close(reason: string): Promise<void> {
     this.#isClosed = true;
     for (const release of this.#releases) release();
@@ -92,7 +100,10 @@ export class Runner {
     );
   }
 
-  /** Makes one pass over the members at T. Their reports follow at `quietUntil`. */
+  /**
+   * Calls `commit` for all members in one pass at T. Their reports are delayed until `quietUntil`, so that they do not slow down
+   * other commits.
+   */
   #commit(seats: readonly Seat[], quietUntil: number): void {
     const { clock, spinLimitMs } = this.#options;
     const release = (): void => {
@@ -111,7 +122,7 @@ export class Runner {
     else release();
   }
 
-  /** One function for all operations, so that it is not compiled again at each T. */
+  /** A single function for all operations, so that V8 does not have to optimize a new closure at each T. */
   readonly #callCommit = (seat: Seat): void => {
     const { handlers, clock } = this.#options;
     seat.state = 'committing';
@@ -145,7 +156,7 @@ export class Runner {
     );
   }
 
-  /** A member whose `prepare` still runs comes here again when that has ended. */
+  /** Aborts members. For one whose `prepare` is still running, this is called again when that has ended. */
   #abort(seats: readonly Seat[], reason: string): void {
     const { handlers, report, warn } = this.#options;
     const done = ({ run, member }: Seat): void => report({ type: 'aborted', run: run.operation.run, name: member });
@@ -172,7 +183,7 @@ export class Runner {
     this.#abort([...run.seats.values()], reason);
   }
 
-  /** Makes all calls before it looks at any result, so that nothing comes between two of them. */
+  /** Makes all calls before it processes any result, so that no other work comes between two of them. */
   #callEach(
     seats: readonly Seat[],
     call: (seat: Seat) => unknown,
@@ -219,12 +230,12 @@ export class Runner {
   }
 }
 
-/** A copy of a payload that another process sent, which need not have had the contract. Throws if it is invalid. */
+/** Validates and copies a payload from another process, which may not have had the contract. Throws if it is invalid. */
 export function received(contract: Contract | undefined, payload: unknown): unknown {
   return contract === undefined || contract.check(payload) ? structuredClone(payload) : contract.parse(payload, contract.type);
 }
 
-/** The members of a process share one payload, so none may change it. */
+/** Deep-freezes a value. The members of a process share one payload, so none may change it. */
 export function frozen<T>(value: T): T {
   if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) frozen(part);
   return value;
@@ -257,20 +268,22 @@ function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'
   throw error;
 }
 
-/** One member in one operation. */
+/** The state of one member in one run of an action. */
 class Seat {
   readonly run: Run;
   readonly member: string;
   readonly context: Context;
   state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
   prepared: unknown;
-  /** Not an integer at first: V8 would change the layout of every seat when it gets a fraction, at T. */
+  /**
+   * Starts as NaN and not 0. With an integer, V8 would change the layout of every instance at T, when it first gets a fraction.
+   */
   calledAt = Number.NaN;
-  /** Whether the report of its commit is still held back. */
+  /** Whether the report of its commit is still delayed. */
   isHeld = true;
   failure: ReturnType<typeof describeFailure> | null = null;
   abortReason: string | null = null;
-  /** Made on first use: most members never read their signal. */
+  /** Created lazily, because most members never read their signal. */
   #controller: AbortController | null = null;
 
   constructor(run: Run, member: string) {

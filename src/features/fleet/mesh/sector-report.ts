@@ -1,6 +1,7 @@
 /**
- * What the members of one node answered or did in one operation, under one signature of that node. The report is a blob and the ledger
- * gets only its hash, so the traffic between nodes does not grow with the members. docs/reference/ledger.md describes the format.
+ * Signs and stores a sector report: what the mesh members of one node (its sector) answered or did in one action or gather, under
+ * one signature of that node. The report is stored as a blob and the ledger gets only its hash, so the traffic between nodes does
+ * not grow with the number of members. docs/reference/ledger.md describes the format.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -62,7 +63,7 @@ export async function storeReport(
   const signature = Buffer.from(signer.sign(signedBytes(text))).toString('base64');
   const blob = await blobs.put(JSON.stringify({ text, key: noteKey(signer, sha256), signature } satisfies SignedReport));
   const caller = operationCaller(operation.id)?.message ?? null;
-  // A hexadecimal hash in the ledger would keep the blob from being erased.
+  // Use base64, because a hexadecimal hash in the ledger counts as a reference and would keep the blob from being erased.
   const digest = Buffer.from(blob.sha256, 'hex').toString('base64');
   return {
     entry: { sector_report: reportKey(operation.id), caller, node, digest, bytes: blob.bytes },
@@ -70,7 +71,7 @@ export async function storeReport(
   };
 }
 
-/** An operation's id in a form that the history's index finds. */
+/** Converts an operation's id to the form of a message id, which the index of the ledger can look up. */
 export function reportKey(id: string): string {
   return hash('sha256', id).slice(0, 32);
 }
@@ -79,12 +80,14 @@ export function answerHash(salt: string, answer: Json): string {
   return hash('sha256', salt + canonicalJson(answer));
 }
 
-/** The key also signs checkpoints, and none begins with this line. */
+/**
+ * The bytes to sign. The same key signs checkpoints, so a prefix that no checkpoint has keeps the two apart (domain separation).
+ */
 export function signedBytes(text: string): Buffer {
   return Buffer.from(`skein sector report 1\n${text}`);
 }
 
-/** The signer has the key with which this node signs ledgers. */
+/** Returns the blob store and a signer with the key that this node signs its ledgers with. */
 async function openPlace(fleet: string, { home, cluster }: ReportPlace): Promise<{ signer: NoteSigner; blobs: Blobs }> {
   if (cluster === undefined) {
     const directory = partitionDirectory(home, fleet, 0);

@@ -1,4 +1,7 @@
-/** What the member hosts of a node see of it. */
+/**
+ * The interface of a sector, the part of the mesh that runs in one fleet process, as its member hosts use it. A member host runs
+ * the coordinated actions of a group of members: the instances of an agent, or the members of a joined process.
+ */
 import type { Frame } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
@@ -11,21 +14,21 @@ export interface Sector {
   readonly labels: Readonly<Record<string, string>>;
   /** The names of the fleet's agents. */
   readonly agents: readonly string[];
-  /** Connects a member host to the coordinator. */
+  /** Connects a member host to the sector's coordinator. */
   attach(host: AttachedHost): HostLink;
-  /** `charge` resolves with whether the batch is durable. */
+  /** Records what members spend. `charge` resolves with whether the batch is durable. */
   readonly spending: { readonly reports: SpendReports; charge(batch: SpendBatch): Promise<boolean> };
   warn(detail: string): void;
 }
 
 export interface AttachedHost {
   receive(frame: Frame): void;
-  /** The coordinator has removed the host for an invalid frame. */
+  /** Called when the coordinator has removed the host because it sent an invalid frame. */
   dropped(reason: string): void;
 }
 
 export interface HostLink {
   send(frame: Frame): void;
-  /** Its members leave the mesh. */
+  /** Disconnects the host. Its members leave the mesh. */
   detach(): void;
 }

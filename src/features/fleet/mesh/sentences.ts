@@ -1,4 +1,7 @@
-/** An operator's sentences about the members of a fleet. Questions are answered at once, and a change runs only after a yes. */
+/**
+ * Answers an operator's natural-language commands (`skein mesh "..."`) about the members of a fleet's mesh. Questions are
+ * answered at once, and a change (quarantine or heal) runs only after a confirmation.
+ */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { Call, Scope } from '../../mesh/sentences/calls.ts';
@@ -7,21 +10,21 @@ import { namesOf } from './cascade.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 
 const SHOWN_MAX = 10;
-/** The grammar knows only numbered targets, so names are replaced by numbers from here on. */
+/** The shared grammar knows only numbered targets, so each name is replaced by a numeric alias, counting from this one. */
 const FIRST_ALIAS = 9_000_000;
 const NAME = /(?:\b(sector|node|cluster|agent|member)[ /])?(\w(?:[\w.@/-]*\w)?)/gi;
 
 interface Change {
   readonly method: 'heal' | 'quarantine';
-  /** Of members, clusters and sectors. */
+  /** The names of members, clusters and sectors. */
   readonly names: readonly string[];
 }
 
-/** What one sentence leaves for the next. It is JSON. */
+/** The conversation state that carries over to the next sentence. It is plain JSON. */
 export interface MeshConversation {
   /** What "it" and "them" refer to. */
   readonly topic: readonly string[];
-  /** What a yes runs. */
+  /** The changes that a confirmation will run. */
   readonly plan: readonly Change[];
 }
 
@@ -49,7 +52,7 @@ export async function answerSentence(
   return { says, topic, plan: [] };
 }
 
-/** The mesh as one sentence finds it. */
+/** A snapshot of the mesh, against which one sentence is parsed and answered. */
 class Scene {
   topic: readonly string[];
   readonly plan: Change[] = [];
@@ -65,7 +68,10 @@ class Scene {
     this.topic = topic;
   }
 
-  /** A member may be called `status`, so a bare word is taken for a name only if the sentence has no other reading. */
+  /**
+   * Parses a sentence. A member may be called `status`, so a bare word is treated as a name only if the sentence does not parse
+   * otherwise.
+   */
   read(text: string): Reading {
     const parse = (withBareNames: boolean): Reading =>
       parseSentence(

@@ -1,4 +1,7 @@
-/** The mesh of a running fleet or node. Until something uses it, it is only a listening socket: the rest is loaded on first use. */
+/**
+ * The entry point to the mesh (coordinated actions and gathers) of a running fleet or cluster node. It serves the requests of the
+ * API, of clients and of handlers. Until it is first used it only listens on the member socket, and loads the rest lazily.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   CancelledError,
@@ -27,7 +30,7 @@ const ABORT_MS = 2_000;
 
 export interface MeshServiceOptions extends MeshNodeOptions, Pick<FleetGathersOptions, 'cluster'> {
   readonly calls: FleetGathersOptions['flow'];
-  /** Must not throw. */
+  /** Receives warnings. It must not throw. */
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
 }
 
@@ -35,7 +38,7 @@ export class MeshService implements HandlerMesh {
   readonly mesh: FleetMesh;
   readonly #options: MeshServiceOptions;
   readonly #gathers: FleetGathers;
-  /** By id: the actions whose budget is being read. */
+  /** The actions whose budget check is in progress, by id, so that they can be cancelled. */
   readonly #admitting = new Map<string, AbortController>();
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
@@ -60,7 +63,7 @@ export class MeshService implements HandlerMesh {
     this.mesh = meshOver((request) => this.answer(request), this.#gathers.gather);
   }
 
-  /** Call it once this process has the fleet open. */
+  /** Joins the acting agents and opens the member socket. Call it once this process has the fleet open. */
   async open(): Promise<void> {
     const { definition, home } = this.#options;
     if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#started();
@@ -73,7 +76,7 @@ export class MeshService implements HandlerMesh {
         },
       );
     });
-    // As with its command socket, a fleet works without.
+    // A socket that cannot be opened is only a warning, since the fleet works without it.
     this.#stopListening = await listening.catch((error: unknown) => {
       this.#options.onEvent?.({ kind: 'mesh', detail: `no process can join the mesh: ${messageOf(error)}` });
       return null;
@@ -81,7 +84,7 @@ export class MeshService implements HandlerMesh {
     if (this.#closing !== null) this.#stopListening?.();
   }
 
-  /** `isHandler`: the flow has admitted the request under its budgets. */
+  /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
   async answer(asked: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
     if (asked.op === 'gather') return this.#gathers.answer(asked);
     const [node, accounts] = await Promise.all([this.#started(), this.#openAccounts()]);
@@ -110,7 +113,8 @@ export class MeshService implements HandlerMesh {
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
-    // An action outlives a run that was only interrupted, and the next run gets its result.
+    // Cancel the action only if the handler was cancelled. After a mere interruption it continues, and the handler's next run
+    // gets its result.
     const send = async (request: MeshRequest): Promise<unknown> =>
       request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
     const mesh = meshOver(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
@@ -138,7 +142,7 @@ export class MeshService implements HandlerMesh {
     await (await this.#accounts)?.written();
   }
 
-  /** Call it while the flow is still open. */
+  /** Closes the mesh. Call it while the flow is still open. */
   close(): Promise<void> {
     return (this.#closing ??= (async (): Promise<void> => {
       await this.#gathers.close();
@@ -149,7 +153,10 @@ export class MeshService implements HandlerMesh {
     })());
   }
 
-  /** The repeat of an action costs nothing, so it gets its result under any budget. */
+  /**
+   * Checks the budget for a new action. Repeating an action costs nothing, so a repeat gets its result even if the budget is
+   * exhausted.
+   */
   async #admit(node: MeshNode, accounts: MeshAccounts, id: string, type: string): Promise<void> {
     const cancelled = this.#admitting.get(id) ?? new AbortController();
     this.#admitting.set(id, cancelled);
@@ -202,7 +209,7 @@ export class MeshService implements HandlerMesh {
   }
 }
 
-/** Waits until the work has ended in any way, or the time is up. */
+/** Waits until `work` has settled or `ms` have passed. It never rejects. */
 async function within(ms: number, work: Promise<unknown> | undefined): Promise<void> {
   if (work === undefined) return;
   const ended = new AbortController();

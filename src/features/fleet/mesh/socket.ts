@@ -1,4 +1,6 @@
-/** The socket through which other processes join a node's mesh, and the file in the state directory that holds its path. */
+/**
+ * The Unix socket through which other processes join a fleet's mesh, and the file in the state directory that records its path.
+ */
 import { createHash } from 'node:crypto';
 import { chmodSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
@@ -6,20 +8,23 @@ import { join } from 'node:path';
 import { privateDirectory } from '../../../runtime/embedded/control/server.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
 
-const PATH_BYTES_MAX = 103; // macOS; Linux allows 107
+const PATH_BYTES_MAX = 103; // the limit for a socket path on macOS; Linux allows 107
 
 export function socketPointer(home: string, fleet: string): string {
   return join(home, `members-${fleet}.path`);
 }
 
-/** Throws if no socket of this user is at the recorded path. */
+/** Returns the recorded socket path. Throws if no socket of this user is there. */
 export function findMemberSocket(home: string, fleet: string): string {
   const path = readFileSync(socketPointer(home, fleet), 'utf8');
   if (lstatSync(path).uid !== process.getuid?.()) throw new Error(`${path} belongs to another user`);
   return path;
 }
 
-/** Call it only while this process has the fleet open in `home`, so that an existing socket is a dead one. Returns how to stop. */
+/**
+ * Starts listening, and returns a function that stops. It deletes any existing socket, so call it only while this process has the
+ * fleet open in `home`.
+ */
 export async function listenForMembers(home: string, fleet: string, onConnection: (socket: Socket) => void): Promise<() => void> {
   const hash = createHash('sha256').update(socketPointer(realpathSync(home), fleet));
   const directory = socketHome();

@@ -1,4 +1,7 @@
-/** The `spend` reports of one member host. Those of one operation in one turn of the event loop share a commit. */
+/**
+ * Batches what mesh members report with `ctx.spend`, and tracks when it is durable. The reports for one operation in one turn of
+ * the event loop share a commit.
+ */
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ActionHandlers } from '../../flow/actions.ts';
@@ -7,7 +10,7 @@ import { unlessAborted } from '../abort.ts';
 
 const AMOUNT_MAX = 1e15;
 
-/** What members have spent for the operation `id`. A repeated `key` counts once. */
+/** What members have spent on the operation `id`. `key` is an idempotency key, so a repeated batch counts once. */
 export interface SpendBatch {
   readonly id: string;
   readonly key: string;
@@ -48,7 +51,7 @@ export class SpendReports {
     this.#pending.set(id, all);
   }
 
-  /** Resolves when the operation's reports so far are durable. Undefined if they are already. */
+  /** Returns a promise that resolves when the operation's reports so far are durable, or undefined if they already are. */
   pending(id: string): Promise<unknown> | undefined {
     return this.#pending.get(id);
   }
@@ -57,7 +60,10 @@ export class SpendReports {
     return Promise.all(this.#pending.values());
   }
 
-  /** Makes `prepare` and `commit` end only once what they have spent is durable, so that no vote or outcome outlives its cost. */
+  /**
+   * Wraps the handlers so that `prepare` and `commit` finish only once their spending is durable. No vote or outcome is then
+   * recorded without its cost.
+   */
   awaitedBy(handlers: ActionHandlers): ActionHandlers {
     return {
       prepare: (payload, ctx) => this.#call(() => handlers.prepare?.(payload, ctx), ctx.idempotencyKey, ctx),
@@ -66,7 +72,10 @@ export class SpendReports {
     };
   }
 
-  /** A member must be able to abort while its fleet is down, so the signal of `until` ends the wait. */
+  /**
+   * Calls `run`, and then waits for its spending. The signal of `until` ends the wait, because a member must be able to abort
+   * while its fleet is down.
+   */
   #call(run: () => unknown, id: string, until?: { readonly signal: AbortSignal }): unknown {
     let value: unknown;
     try {

@@ -1,12 +1,18 @@
-/** Calls user functions in a row, and interrupts one that blocks the thread for too long. */
+/**
+ * Calls user functions in sequence, and interrupts one that blocks the thread for too long. It uses the timeout of `node:vm`,
+ * which can stop synchronous code.
+ */
 import { createContext, Script } from 'node:vm';
 
-/** One watchdog thread guards all the calls that start within this time. */
+/** Each `vm` timeout starts a watchdog thread, so all calls that start within this time share one. */
 const SLICE_MS = 250;
 
 let sandbox: { readonly script: Script; readonly context: { run: (() => void) | null } } | undefined;
 
-/** `call` must not throw. `onInterrupted` is called for an item whose call ran for at least `limitMs`, and the others follow. */
+/**
+ * Calls `call`, which must not throw, for each item. If a call is interrupted after at least `limitMs`, `onInterrupted` is called
+ * for its item and the remaining items continue.
+ */
 export function forEachWithin<T>(
   items: readonly T[],
   limitMs: number,

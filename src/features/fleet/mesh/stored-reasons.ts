@@ -1,11 +1,17 @@
-/** A member's error may quote a user, and an erasure does not reach the store of operations. So only the handler's step log keeps it. */
+/**
+ * Keeps the error messages of mesh members out of the stored operations that a handler started. An error may quote a user's data,
+ * and erasing a user does not reach that store. Only the handler's own stored steps, which can be erased, keep the text.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { OperationRecords } from '../../mesh/core/index.ts';
 import { operationCaller } from '../names.ts';
 
 const WITHHELD = 'the reason was not stored, because it may quote a user';
 
-/** A quarantine outlasts an erasure too, so one that a handler's operation causes only names the handler's message. */
+/**
+ * Returns the reason to store for a quarantine that a handler's operation caused, or null for other operations. A quarantine also
+ * outlasts an erasure, so the reason only names the handler's message.
+ */
 export function redactReason(operation: string): string | null {
   const caller = operationCaller(operation);
   return caller === null ? null : `the error was returned to ${caller.agent}, for message ${caller.message}`;

@@ -27,7 +27,10 @@ export interface FleetMesh {
    * @throws SkeinError with the code `over-budget` if the fleet's budget is exhausted.
    */
   act<T, I = never>(contract: Contract<T, unknown, I>, payload: NoInfer<T | I>, options?: ActOptions): Promise<ActResult>;
-  /** Runs an action in phases, each an `act` of other members. Repeating its `idempotencyKey` continues it, and nobody commits twice. */
+  /**
+   * Runs an action in phases, each an `act` with different members. Repeating its `idempotencyKey` continues it, and no member
+   * commits twice.
+   */
   cascade<T, I = never>(
     contract: Contract<T, unknown, I>,
     payload: NoInfer<T | I>,
@@ -39,7 +42,10 @@ export interface FleetMesh {
   members(): Promise<readonly MeshMember[]>;
   /** Ends the quarantine of these members, clusters or sectors, or of all, and closes their breakers. Resolves with the members released. */
   heal(members?: readonly string[]): Promise<readonly string[]>;
-  /** Keeps these members, clusters or sectors out of new actions and gathers. Resolves with the members that this quarantines. */
+  /**
+   * Keeps these members, clusters or sectors out of new actions and gathers. Resolves with the members that were newly
+   * quarantined.
+   */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
   /** The mode of the mesh, the health of each sector, and the open conflicts. */
   status(): Promise<MeshHealth>;
@@ -49,7 +55,7 @@ export interface FleetMesh {
 export interface MeshMember {
   /** `gateway` for an agent, `gateway.2` for one of its `instances`, and `gateway@node1` for an acting agent in a cluster. */
   readonly name: string;
-  /** `agent`: an agent of the fleet. `joined`: it belongs to another process. */
+  /** `agent` for an agent of the fleet, and `joined` for a member in another process. */
   readonly kind: 'agent' | 'joined';
   /** The node that it runs on or has joined through. Null in an embedded fleet, and for an agent that may run on any node. */
   readonly node: string | null;
@@ -57,7 +63,10 @@ export interface MeshMember {
   readonly state: 'up' | 'quarantined';
   /** Why it is quarantined. */
   readonly reason?: string;
-  /** Its sector, such as `sector/node1`. Like the next three fields, absent for an agent that handles messages. */
+  /**
+   * Its sector (the members of one node), such as `sector/node1`. Like the next three fields, absent for an agent that handles
+   * messages.
+   */
   readonly sector?: string;
   /** Its cluster of up to 30 members, such as `cluster/node1/4`. */
   readonly cluster?: string;

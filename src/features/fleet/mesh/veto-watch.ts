@@ -1,4 +1,7 @@
-/** Checks halts and policies for the members of another process, from their invitation until the target time. */
+/**
+ * Watches halts and policies on behalf of mesh members in another process, from the start of a coordinated action until its
+ * target time. When one forbids a member to act, it reports a veto.
+ */
 import type { MeshClock } from './alarm.ts';
 import type { Deed, MemberGuard } from './guard.ts';
 
@@ -6,7 +9,7 @@ const POLL_MS = 20;
 
 interface Watched {
   readonly deed: Deed;
-  /** Those without a veto so far. */
+  /** The members that have not been vetoed yet. */
   readonly names: Set<string>;
   until: number;
 }

@@ -1,4 +1,7 @@
-/** Finds a message among the partitions of a fleet, and reaches its stream, its waits and its approval there. */
+/**
+ * Implements `MessageAccess` for a cluster: finds a message among the fleet's partitions, and routes stream reads, signals and
+ * approvals to the right one. A part is the message at one agent. Its home is the partition at which it entered the fleet.
+ */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
 import { approvalId, type Layout, spread } from '../../flow/core/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
@@ -9,18 +12,21 @@ import { partitionOfInput } from './sender.ts';
 
 export function clusterAccess(link: PartitionLink, layout: Layout): MessageAccess {
   const opened: MessageAccess[] = [];
-  // A reader waits out a takeover, however long it takes.
+  // A stream read waits for as long as a partition has no owner. Other requests time out.
   const at = (partition: number): MessageAccess =>
     (opened[partition] ??= remoteAccess((request) =>
       request.method === 'read' ? link.insist(partition, request) : link.request(partition, request),
     ));
   const partsAt = async (partition: number, id: string): Promise<MessagePart[]> =>
-    // A partition also looks an id up as a chosen one, which only the router can place.
+    // A partition also tries the id as a sender-chosen one. Drop those matches, since `byName` resolves chosen ids.
     (await at(partition).parts(id)).flatMap((part) =>
       part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
-  /** `home` has a part for each agent of an input, and knows where each is handled. It is asked first, because it hears of an end last. */
+  /**
+   * Merges the parts from all partitions that handle the message. The home partition has a part for each agent, with a pointer to
+   * where it is handled. It is read first, because it is the last to learn that a part has ended.
+   */
   const gather = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
     const others = own.length > 0 ? pointers : link.all.filter((one) => one !== home);
@@ -33,7 +39,10 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
     const home = link.all.includes(partitionOfInput(id)) ? partitionOfInput(id) : 0;
     return gather(id, home, await partsAt(home, id));
   };
-  /** It is in the partition that its name hashes to, unless the contract has an idempotency field, which then decides. */
+  /**
+   * Finds a message by its sender-chosen id. It is in the partition that the id hashes to, unless the contract has an idempotency
+   * field, so the other partitions are tried next.
+   */
   const byName = async (name: string): Promise<MessagePart[]> => {
     const likely = new Set(['', ...layout.placed.keys()].map((agent) => spread(layout, { name: agent, order: 'key' }, name)));
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
@@ -41,7 +50,7 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
       const index = found.findIndex((parts) => parts.length > 0);
       if (index >= 0) return gather(found[index]![0]!.id, homes[index]!, found[index]!);
     }
-    // A dead letter in another partition can outlive the records in that one.
+    // A dead letter in another partition can outlive the records in the home partition.
     return (await Promise.all([...likely].map((home) => gather(idOfName(name, home), home, [])))).flat();
   };
   const askAll = async <T>(ask: (access: MessageAccess) => Promise<readonly T[]>): Promise<T[]> =>

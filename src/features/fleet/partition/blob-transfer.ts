@@ -1,4 +1,7 @@
-/** A transfer names its large values as blobs. A partition in another region has other blobs, so it is sent them first. */
+/**
+ * Copies large values between regions. A transfer (a message or result that one partition forwards to another) refers to large
+ * values as blobs. A partition in another region has a different blob store, so those blobs are sent ahead of the transfer.
+ */
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 import { blobOf } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
@@ -13,11 +16,11 @@ export async function sendBlobs(
   send: (request: PartitionRequest) => Promise<unknown>,
 ): Promise<void> {
   const named = new Map(transfers.flatMap((one) => blobOf(valueOf(one)) ?? []).map((blob) => [blob.sha256, blob]));
-  // As a value and not as text, which would be escaped and could exceed the size of a request.
+  // Send the parsed value and not its text, which would be escaped and could exceed the size limit of a request.
   for (const blob of named.values()) await send({ op: 'blob', value: JSON.parse((await blobs.get(blob)).toString()) as Json });
 }
 
-/** The blob of a payload is canonical JSON, so the copy has the same hash. */
+/** Stores a received blob. A payload's blob is canonical JSON, so the copy has the same hash. */
 export async function receiveBlob(blobs: Blobs, value: Json): Promise<void> {
   await blobs.put(canonicalJson(value));
 }

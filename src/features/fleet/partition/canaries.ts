@@ -1,4 +1,7 @@
-/** Gives a canary one verdict on all partitions of a fleet. It stores nothing, so any node can take over. */
+/**
+ * Keeps a canary (a new version of an agent that gets a growing share of its messages) consistent across a fleet's partitions. It
+ * combines their statistics, and sends them the same share and the same verdict. It stores nothing, so any node can take over.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fleetStep, fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
@@ -7,7 +10,7 @@ import type { PartitionLink } from './link.ts';
 
 const EVERY_MS = 1_000;
 
-/** Runs until the link closes, and acts while this node holds the first partition. */
+/** Runs until the link closes, and acts only while this node owns the first partition. */
 export async function alignCanaries(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
   while (!link.closed.aborted) {
     if (node.holds(partitionHost(node.fleet.name, 0))) await align(node, link, agents);
@@ -18,7 +21,7 @@ export async function alignCanaries(node: ClusterNode, link: PartitionLink, agen
 /** A partition that does not answer gets the verdict in a later round. */
 async function align(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
   const statuses = await Promise.all(link.all.map((one) => link.request<FlowStatus>(one, { op: 'status' }).catch(() => null)));
-  if (statuses[0] === null) return; // it may have an operator's decision
+  if (statuses[0] === null) return; // skip the round, since the first partition may have an operator's decision
   for (const { name: agent, next } of agents) {
     if (next === undefined) continue;
     const { edition } = next;

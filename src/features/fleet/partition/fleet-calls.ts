@@ -1,4 +1,7 @@
-/** `ctx.call` to another fleet of the same database. The call is an input of that fleet, under a key that every attempt shares. */
+/**
+ * Implements `ctx.call` from a clustered fleet to another fleet in the same database. The call is sent as an input of that fleet,
+ * under an idempotency key that is the same in every attempt.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, SkeinError } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
@@ -11,7 +14,8 @@ import type { Caller } from '../recall.ts';
 import type { RemoteCalls } from '../remote-calls.ts';
 import type { FleetAnswer, FleetRequest } from '../wire.ts';
 
-const FIND_MS = 20_000; // fleets that are deployed together start in any order
+// How long to wait for a fleet that offers the contract, since fleets that are deployed together start in any order.
+const FIND_MS = 20_000;
 const RETRY_MS = 250;
 const CANCEL_MS = 30_000;
 
@@ -19,7 +23,7 @@ export class FleetCalls {
   readonly #findOfferer: (type: string) => Promise<string | undefined>;
   readonly #connect: (fleet: string) => Promise<ClusterLink>;
   readonly #links = new Map<string, Promise<ClusterLink>>();
-  /** By fleet: the node that has last answered. */
+  /** By fleet: the node that answered last. */
   readonly #nodes = new Map<string, string>();
 
   constructor(findOfferer: (type: string) => Promise<string | undefined>, connect: (fleet: string) => Promise<ClusterLink>) {
@@ -27,7 +31,10 @@ export class FleetCalls {
     this.#connect = connect;
   }
 
-  /** Once `stopping` is aborted, calls stop waiting. They stay open, and the partition's next holder finds them under their keys. */
+  /**
+   * Returns the `RemoteCalls` of one partition. Once `stopping` is aborted, calls stop waiting. They stay open, and the
+   * partition's next owner finds them by their keys.
+   */
   until(stopping: AbortSignal): RemoteCalls {
     return {
       call: (type, data, caller) =>
@@ -52,7 +59,8 @@ export class FleetCalls {
     } catch (error) {
       if (caller.signal.reason instanceof CancelledError) {
         const soon = AbortSignal.timeout(CANCEL_MS);
-        id ??= (await this.#request<Receipt>(fleet, send, soon)).id; // it may have arrived
+        // The first send may have arrived, so repeat it to learn the id.
+        id ??= (await this.#request<Receipt>(fleet, send, soon)).id;
         await this.#request(fleet, { op: 'cancel', id }, soon);
       }
       throw error;
@@ -69,7 +77,7 @@ export class FleetCalls {
     );
   }
 
-  /** Waits for as long as the fleet has no node that answers. */
+  /** Sends a request, and retries for as long as the fleet has no node that answers. */
   async #request<T>(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<T> {
     for (;;) {
       signal.throwIfAborted();
@@ -83,7 +91,7 @@ export class FleetCalls {
     }
   }
 
-  /** Null if no node answered. */
+  /** Sends a request once. Returns null if no node answered. */
   async #exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
     try {
       const link = await this.#linkTo(fleet);

@@ -1,4 +1,7 @@
-/** Carries the committed transfers of one partition to the others. It never gives up, and is no handler, so it has no attempts. */
+/**
+ * Forwards the transfers in one partition's outbox (messages, signals and results for other partitions) to their destinations, in
+ * order, once they are committed. It retries forever; unlike a handler, it has no limit on attempts.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
@@ -14,7 +17,7 @@ const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
 
 interface Stream {
   readonly to: number;
-  /** What the destination has last said. */
+  /** The destination's last receipt: how far it has received, and which of its agents' queues are full. */
   receipt: TransferReceipt;
   hasNews: boolean;
   isRunning: boolean;
@@ -55,7 +58,7 @@ export class Forwarder {
     stream.isRunning = true;
     for (let failures = 0; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
       const hasAdvanced = await this.#step(stream).catch((error: unknown) => {
-        // A closed host is this partition's own, which is stopping. Its next holder sends the transfers.
+        // A `ClosedError` comes from this partition's own host, which is stopping. Its next owner sends the transfers.
         if (!this.#ended.aborted && !(error instanceof ClosedError)) this.#link.notice(stream.to, messageOf(error));
         stream.hasNews = true;
         return false;
@@ -67,7 +70,10 @@ export class Forwarder {
     stream.isRunning = false;
   }
 
-  /** Sends the next batch, or asks whether a full queue still is. False if it is not worth going on at once. */
+  /**
+   * Sends the next batch or, if there is none, asks whether the full queues still are. Returns false if it made no progress, so
+   * that the caller backs off.
+   */
   async #step(stream: Stream): Promise<boolean> {
     const host = await this.#host;
     const { to, receipt: before } = stream;
@@ -85,7 +91,7 @@ export class Forwarder {
     if (problem !== undefined) this.#link.notice(to, problem);
     if (upTo === before.upTo && congested.join() === before.congested.join()) return false;
     stream.receipt = { upTo, congested };
-    // Not awaited: if it is lost, the transfers are only sent again.
+    // Record the receipt without awaiting it. If that fails, the transfers are merely sent again.
     host.say(contracts.TransferredIntent, { to, upTo, congested: [...congested] }, { priority: 0 }).catch(() => {
       stream.receipt = NOTHING;
       this.#wake(to);

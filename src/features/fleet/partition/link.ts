@@ -1,4 +1,7 @@
-/** Requests to the partitions of a fleet, repeated until the partition's present holder has answered. */
+/**
+ * Sends requests to the partitions of a clustered fleet. A request is retried until the node that currently owns the partition
+ * has answered.
+ */
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,12 +19,14 @@ export type AskPartition = (partition: number, request: ControlRequest, signal: 
 export interface LinkOptions {
   readonly fleet: string;
   readonly count: number;
-  /** For partitions that another node adds later: the number of all as last seen, and a way to look again. */
+  /** Tracks partitions that another node adds later. `count` returns the last known total, and `refresh` reads it again. */
   readonly added?: { count(): number; refresh(): Promise<unknown> };
   /** By partition: the region of its placement. */
   readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
-  /** How long a takeover may last. After that `request` fails, and `insist` reports the delay. */
+  /**
+   * How long a partition may be unavailable, as during a takeover. After that, `request` fails and `insist` reports the delay.
+   */
   readonly patienceMs: number;
   readonly onNotice: (detail: string) => void;
 }
@@ -29,7 +34,7 @@ export interface LinkOptions {
 export class PartitionLink {
   readonly #options: LinkOptions;
   readonly #closed = new AbortController();
-  /** By partition. */
+  /** When a delay was last reported, by partition. */
   readonly #noticedAt = new Map<number, number>();
 
   constructor(options: LinkOptions) {
@@ -52,7 +57,7 @@ export class PartitionLink {
     return partition < this.#count;
   }
 
-  /** Its reason is a `ClosedError`. */
+  /** Aborted, with a `ClosedError`, when the link closes. */
   get closed(): AbortSignal {
     return this.#closed.signal;
   }
@@ -63,19 +68,21 @@ export class PartitionLink {
     return Math.max(from, to) >= count || regions?.[from] !== regions?.[to];
   }
 
-  /** Rejects with the code `unreachable` if the partition stays away. */
+  /** Sends a request. Rejects with the code `unreachable` if the partition is unavailable for `patienceMs`. */
   request<T>(partition: number, request: PartitionRequest): Promise<T> {
     return this.#repeat(partition, request, this.closed, (why) => {
       throw new SkeinError('unreachable', why, { retryable: true });
     });
   }
 
-  /** Waits for as long as the partition is away. `signal` must also be aborted when the link closes. */
+  /**
+   * Sends a request, and retries for as long as the partition is unavailable. `signal` must also be aborted when the link closes.
+   */
   insist<T>(partition: number, request: PartitionRequest, signal: AbortSignal = this.closed): Promise<T> {
     return this.#repeat(partition, request, signal, (why) => this.notice(partition, why));
   }
 
-  /** Reports what holds up the messages for a partition, at most once in `patienceMs`. */
+  /** Logs why the messages for a partition are delayed, at most once in `patienceMs`. */
   notice(partition: number, why: string): void {
     const { fleet, patienceMs, onNotice } = this.#options;
     if (performance.now() - (this.#noticedAt.get(partition) ?? -Infinity) < patienceMs) return;

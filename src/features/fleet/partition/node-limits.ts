@@ -1,6 +1,7 @@
 /**
- * Shares each agent's concurrency among the partitions that one node holds, and starts attempts at the rate that the cluster grants.
- * Partitions that were refused take turns, by the priority of their next message: one at a time is woken, and takes all that is free.
+ * Shares each agent's concurrency limit among the partitions that one cluster node owns, and starts attempts at the rate that the
+ * cluster grants. Partitions that were denied a slot take turns, ordered by the priority of their next message: one at a time is
+ * woken, and may take all free slots.
  */
 import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
 
@@ -11,19 +12,19 @@ export type TakeRate = (agent: string, limit: RateLimit) => Promise<number>;
 
 /** The limits as one open partition sees them. */
 export interface PartitionLimits extends SharedLimits {
-  /** The partition is closed. */
+  /** Releases the partition's slots. Call it when the partition closes. */
   leave(): void;
 }
 
-/** What one partition has and wants of one agent's limits. */
+/** One partition's use of, and demand for, one agent's limits. */
 interface Share {
   readonly wake: () => void;
   running: number;
   /** When its last turn began. */
   turnAt: number;
-  /** Of the message that it last asked for. */
+  /** The priority of the message that it last requested a slot for. */
   priority: number;
-  /** What it has been refused since it last settled. */
+  /** What it has been denied since its last `settle`, which ends a round of requests. */
   refused: 'slot' | 'slot-and-rate' | null;
 }
 
@@ -35,7 +36,10 @@ export class NodeLimits {
     this.#takeRate = takeRate;
   }
 
-  /** `wake` must make the partition's actor handle an input, in a later turn. */
+  /**
+   * Registers a partition. `wake` must asynchronously make the partition's actor handle an input, so that it asks for slots
+   * again.
+   */
   join(wake: () => void): PartitionLimits {
     const shares = new Map<string, Share>();
     let hasLeft = false;
@@ -58,7 +62,7 @@ export class NodeLimits {
 class AgentLimits {
   readonly #agent: FlowAgent;
   readonly #takeRate: TakeRate;
-  /** In the order of their turns, with whether they need a unit of the rate. */
+  /** The waiting partitions in the order of their turns, each with whether it also needs a rate limit token. */
   readonly #waiting = new Map<Share, boolean>();
   #turn: Share | null = null;
   #running = 0;

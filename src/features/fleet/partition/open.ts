@@ -1,4 +1,7 @@
-/** Opens one partition of a fleet in this process: its flow, its forwarder and its server. */
+/**
+ * Opens one partition of a clustered fleet in this process: its flow, the forwarder of its messages to other partitions, and the
+ * server that answers requests for it.
+ */
 import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
@@ -22,7 +25,7 @@ export interface PartitionPlace extends Omit<PartitionOptions, 'limits'> {
   readonly fleet: string;
   readonly link: PartitionLink;
   readonly limits: NodeLimits;
-  /** `stopping` is aborted once the partition starts no more handlers. */
+  /** Composes the fleet for this partition. `stopping` is aborted once the partition starts no more handlers. */
   readonly compose: (stopping: AbortSignal) => ComposedFleet;
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */

@@ -1,15 +1,18 @@
-/** Divides the partitions of a fleet among the placements of its agents. */
+/**
+ * Divides the partitions of a clustered fleet among the placements of its agents. A placement is a set of labels, such as
+ * `region=eu`, that a node must have to own the partition and so run the agent.
+ */
 import { canonicalJson, InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { FlowAgent, Layout } from '../../flow/core/index.ts';
 import type { Labels } from '../cluster/options.ts';
 import { PARTITIONS_MAX } from '../names.ts';
 
-/** Null: any node. */
+/** The required labels, or null for any node. */
 export type Placement = Labels | null;
 
 type Placed = Pick<FlowAgent, 'name' | 'placement'>;
 
-/** The placement of each partition of a new fleet. The first has none, because it holds the output log and the schedules. */
+/** The placement of each partition of a new fleet. The first has none, because it has the output log and the schedules. */
 export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
   const placed = placementsOf(agents);
   if (count <= placed.size)
@@ -22,8 +25,9 @@ export function dividePartitions(fleet: string, agents: readonly Placed[], count
 }
 
 /**
- * The partitions to append for the placements that none has yet. Each gets the share that it would have in a new fleet of `created`
- * partitions. Only a node that can hold one of them adds any, so that a mistyped label leaves no partition without a node.
+ * The partitions to append for placements that have none yet. Each placement gets the share that it would have in a new fleet of
+ * `created` partitions. Only a node whose `labels` match one of them adds any, so that a mistyped label leaves no partition
+ * without a node.
  */
 export function addedPartitions(
   agents: readonly Placed[],
@@ -43,7 +47,7 @@ export function addedPartitions(
   return added.flatMap((placement) => Array.from({ length: share }, () => placement));
 }
 
-/** `before`: by agent, the placement with which it has first run. */
+/** Maps agents to their partitions. `before` has the placement with which each agent first ran; throws if one has changed. */
 export function layoutOf(
   fleet: string,
   agents: readonly Placed[],

@@ -1,4 +1,7 @@
-/** What is asked of a partition, under the verb `partition`. Every request may run more than once. */
+/**
+ * The requests that a partition of a clustered fleet answers, under the control command `partition`. Every request may run more
+ * than once.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Input } from '../../flow/client.ts';
 import type { Advance, TransferBatch } from '../../flow/core/index.ts';
@@ -10,19 +13,19 @@ import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../wire.ts';
 import type { Charge } from '../../flow/core/budgets.ts';
 
-/** Of the variable part of a request or an answer. One value that is larger goes alone. */
+/** The size limit for the list in a request or an answer. A single larger element is sent alone. */
 export const BATCH_CHARS_MAX = 500_000;
 
 export interface SentInput extends Input {
-  /** Its sender will ask for the result. */
+  /** Set if its sender will ask for the result. */
   readonly isCall?: true;
 }
 
 export type PartitionRequest =
   | AccessRequest
-  /** `via`: the partitions to which some of the inputs go on. The answer waits until they have them. */
+  /** Submits inputs. `via` lists the partitions to which some of them are forwarded; the answer waits until those have them. */
   | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
-  /** Answers with those that have ended: as soon as one has, or after a moment. */
+  /** Long-polls for results. It answers as soon as one of the messages has ended, or after a short timeout. */
   | { readonly op: 'results'; readonly ids: readonly string[] }
   | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
   | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
@@ -34,9 +37,9 @@ export type PartitionRequest =
   | { readonly op: 'state'; readonly owner: string }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
-  /** The content of a blob that a later transfer names. */
+  /** The content of a blob that a later transfer refers to. */
   | { readonly op: 'blob'; readonly value: Json }
-  // Of the partition that has the output log and the flags:
+  // The remaining requests go to the first partition, which has the output log and the flags.
   | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string }
   | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
@@ -45,17 +48,20 @@ export type PartitionRequest =
 
 export type Outcome<T = unknown> = { readonly value: T } | { readonly error: WireError };
 
-/** `pending`: it is still being worked on. `again`: why it cannot be done at present. In both cases, repeat it. */
+/**
+ * `pending` means that the request is still running, and `again` gives the reason why it cannot be served now. In both cases the
+ * caller repeats it.
+ */
 export type PartitionAnswer = Outcome | { readonly pending: true } | { readonly again: string };
 
-/** The longest start of a list that fits one request or answer, and at least its first element. */
+/** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
 export function fitting<T>(list: readonly T[], charsOf: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
   let chars = 0;
   const over = list.findIndex((one) => (chars += charsOf(one)) > BATCH_CHARS_MAX);
   return list.slice(0, over === -1 ? list.length : Math.max(1, over));
 }
 
-/** Whether an error says that the partition is closing, reloading or lost, so that its next holder may succeed. */
+/** Whether an error means that the partition is closing, reloading or lost, so that its next owner may succeed. */
 export function isPassing({ code }: Pick<WireError, 'code'>): boolean {
   return ['closed', 'storage', 'host-failed', 'busy', 'fenced'].includes(code);
 }

@@ -1,4 +1,4 @@
-/** Waits for the results of one partition's inputs, many in each request. */
+/** Long-polls one partition of a clustered fleet for the results of its inputs, batching many ids into each request. */
 import type { PartitionLink } from './link.ts';
 import { decodeError } from '../wire.ts';
 import type { Outcome } from './requests.ts';
@@ -10,7 +10,7 @@ type Waiter = Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'>;
 export class ResultPoller {
   readonly #link: PartitionLink;
   readonly #partition: number;
-  /** An id has an entry while it is in `#unasked` or in a request. */
+  /** The callers that wait, by message id. An id has an entry while it is in `#unasked` or in a request. */
   readonly #waiters = new Map<string, Set<Waiter>>();
   #unasked: string[] = [];
 

@@ -1,4 +1,7 @@
-/** Watches the results that routers poll a partition for, so that each poll costs a lookup for an id and no query. */
+/**
+ * The partition's side of long polls for results. It keeps a watch open for each polled message, so that a repeated poll costs a
+ * map lookup and not a query. Watches that are no longer polled are dropped.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { FlowClient } from '../../flow/client.ts';
 import { decodeError, encodeError } from '../wire.ts';
@@ -23,7 +26,7 @@ export class ResultWatch {
     this.#client = client;
   }
 
-  /** The result of an input that is being sent will be asked for. */
+  /** Starts watching an input that is still being submitted, because its result will be polled. */
   expect(id: string, sent: Promise<unknown>): void {
     this.#watch(id, sent);
   }
@@ -37,7 +40,7 @@ export class ResultWatch {
       await promise;
       clearTimeout(timer);
       for (const { polls } of watches) polls.delete(resolve);
-      await nextTurn(); // for the other results of the same commit
+      await nextTurn(); // lets the other results of the same commit arrive
     }
     const ended = fitting(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
     for (const [id] of ended) this.#watches.delete(id);

@@ -1,4 +1,7 @@
-/** Presents the partitions of a fleet as one flow, wherever they are open. */
+/**
+ * Presents the partitions of a clustered fleet as one flow, by routing each call to the node that owns the partition. A message's
+ * home is the partition at which it entered; its number is encoded in the message's id.
+ */
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
 import {
@@ -63,7 +66,7 @@ export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
   readonly access: MessageAccess;
-  /** For inputs that are validated already. */
+  /** For the fleet's own components, whose inputs are already validated. */
   readonly calls: AgentCalls = {
     submit: (input) => this.#sender.send(inputFor(this.#inputs, input.type), { ...input, isCall: true }),
     result: (id, signal) => this.#result(id, signal),
@@ -78,7 +81,7 @@ export class FleetRouter {
   readonly #sender: Sender;
   readonly #layout: Layout;
   readonly #pollers: ResultPoller[] = [];
-  /** By message: the last signal that is under way, so that the next does not overtake it. */
+  /** By message: the last signal in flight, so that the next one does not overtake it. */
   readonly #signals = new Map<string, Promise<boolean>>();
 
   constructor({ link, layout, plan, claim, stopping, home }: RouterOptions) {
@@ -113,13 +116,13 @@ export class FleetRouter {
     this.methods = methods as RoutedMethods;
   }
 
-  /** Queries an actor: in the partition of the input that the question has as `id`, else in the first. */
+  /** Queries an actor. The query goes to the home of the message in the question's `id`, or else to the first partition. */
   async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
     return this.#link.request(anId(id, 'id') === null ? await this.#homeOf(id as string) : 0, { op: 'ask', room, question });
   }
 
-  /** The committed state of an agent for an ordering key; null if it has none. */
+  /** The committed state of an agent for an ordering key, or null if it has none. */
   readState(agent: FlowAgent, key: string): Promise<Json> {
     const lane = canonicalJson(key);
     return this.#link.request(ownerOf(this.#layout, agent, lane)!, { op: 'state', owner: stateOwner(agent.name, lane).owner });
@@ -134,7 +137,7 @@ export class FleetRouter {
     return receipt;
   }
 
-  /** Calls `use` with the own id of the message that the caller has named. */
+  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
   async #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
     checkArgument(owner, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
@@ -148,11 +151,11 @@ export class FleetRouter {
     const poll = (partition: number): Promise<unknown> =>
       (this.#pollers[partition] ??= new ResultPoller(this.#link, partition)).result(id, signal);
     const home = await this.#homeOf(id);
-    // A fleet that was imported has inputs in its first partition whose ids end at random.
+    // A fleet that was migrated from SQLite has inputs in its first partition whose ids do not encode a partition.
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
     return poll(home).catch(async (error: unknown) => {
       if (mayBeImported && isNotFound(error)) return poll(0);
-      // Its dead letter may have been retried in the partition that handles it.
+      // The message's dead letter may since have been retried in the partition that handles it.
       const parts = error instanceof MessageFailedError ? await this.access.parts(id) : [];
       const part = parts.find(({ isOffered }) => isOffered || parts.length === 1);
       if (part === undefined || part.partition === home) throw error;
@@ -188,10 +191,14 @@ export class FleetRouter {
     return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
   }
 
-  /** The partition of an input reaches all its work, except a retried dead letter. That, or an emitted message, can be anywhere. */
+  /**
+   * Sends a signal or a cancellation to one partition after another, until one has the message open. The home partition comes
+   * first. It reaches all work of an input, but a retried dead letter or an emitted message can be anywhere.
+   */
   async #whereOpen(id: string, request: PartitionRequest): Promise<boolean> {
     const home = await this.#homeOf(id);
-    // A partition journals a signal that it does not take, so its data must not be offered to other regions.
+    // A partition journals even a signal that it does not accept. With regions, ask first, so that the data stays out of other
+    // regions.
     const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
     const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'takes-signal', id } } as const;
     for (const partition of [home, ...this.#link.all.filter((one) => one !== home)]) {
@@ -202,7 +209,10 @@ export class FleetRouter {
     return false;
   }
 
-  /** Two rounds between which no partition has received anything show a moment at which none had work. */
+  /**
+   * Waits until the fleet is idle. If no partition received a transfer between two rounds, there was a moment at which none had
+   * work.
+   */
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
       const received = (await Promise.all(this.#link.all.map((one) => this.#link.insist<number>(one, { op: 'settled' })))).join();
@@ -256,7 +266,7 @@ export class FleetRouter {
     };
   }
 
-  /** Afterwards the log has the outputs of every handler that had completed before. */
+  /** Waits until the output log has the outputs of every handler that completed before the call. */
   async #flushOutputs(): Promise<void> {
     await this.#askAll({ op: 'flush-outputs' });
   }

@@ -1,6 +1,7 @@
 /**
- * Takes inputs to their partitions, in the order in which they were sent. Each partition has one batch in flight, which is repeated
- * until it is acknowledged; the ids and keys in it make a repeat harmless.
+ * Delivers inputs to their partitions in a cluster, in the order in which they were sent. Each partition has one batch in flight,
+ * which is retried until it is acknowledged; the ids and idempotency keys in it make a retry harmless. A lane is a sequence of
+ * messages that one agent must handle in order.
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -19,22 +20,28 @@ export interface KeyClaim {
   readonly partition: number;
 }
 
-/** For each idempotency key, the partition that it was first claimed for. That partition recognises a duplicate. */
+/**
+ * Records the partition of each idempotency key, and returns the one that the key was first claimed for. A duplicate is sent
+ * there, where it is recognised.
+ */
 export type ClaimKeys = (claims: readonly KeyClaim[]) => Promise<readonly number[]>;
 
 interface Send extends PromiseWithResolvers<Receipt> {
   input: SentInput;
   partition: number;
   readonly chars: number;
-  /** Its partition depends on its ordering key, so a message with the same idempotency key may have gone to another. */
+  /**
+   * Whether its idempotency key must be claimed. Its partition depends on its ordering key, so a message with the same
+   * idempotency key may have gone to another.
+   */
   readonly needsClaim: boolean;
-  /** For each agent that keeps its order: the agent with the key, and the partition of that. */
+  /** For each receiving agent that keeps an order: the lane's name, and the partition that owns the lane. */
   readonly lanes: readonly (readonly [lane: string, owner: number])[];
   /** Set while it waits for an earlier input. */
   queued: Promise<void> | null;
 }
 
-/** The id of an input ends with its partition. */
+/** The partition of an input, from the last two hexadecimal digits of its id. */
 export function partitionOfInput(id: string): number {
   return Number.parseInt(id.slice(-2), 16);
 }
@@ -43,10 +50,10 @@ export class Sender {
   readonly #link: PartitionLink;
   readonly #layout: Layout;
   readonly #claim: ClaimKeys;
-  /** By type. An input enters at the partition of the first. */
+  /** The receiving agents, by contract type. An input enters at the partition of the first. */
   readonly #receivers = new Map<string, FlowAgent[]>();
   readonly #unclaimed: Send[] = [];
-  /** By partition. A batch stays in its queue until it is acknowledged. */
+  /** The inputs to send, by partition. A batch stays in its queue until it is acknowledged. */
   readonly #queues: Send[][] = [];
   /** By lane: the last input that is not acknowledged. */
   readonly #last = new Map<string, Send>();
@@ -69,7 +76,8 @@ export class Sender {
       )
       .map((agent) => ({ name: placedWith(agent, input.type, input.value) ?? agent.name, order: agent.order }));
     const key = orderingKeyOf(contract, input.value);
-    // A chosen id must be found without its message, so it decides where the message enters, and that partition recognises it again.
+    // A message must be findable by its sender-chosen id alone, so that id determines its partition, which also recognises a
+    // duplicate.
     const name =
       input.options?.name === undefined || input.idempotencyKey !== boundedKey(keyOfName(input.options.name)!)
         ? undefined
@@ -108,7 +116,7 @@ export class Sender {
     }
   }
 
-  /** An input that enters at another partition than the one before it in a lane waits until that has arrived. */
+  /** Queues an input. If its predecessor in a lane goes to another partition, it first waits until that has arrived. */
   #order(send: Send): void {
     const { input, partition } = send;
     const id = (input.id.slice(0, -2) + partition.toString(16).padStart(2, '0')) as Id;

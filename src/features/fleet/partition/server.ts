@@ -1,4 +1,7 @@
-/** Answers the requests of routers and of other partitions for one open partition. */
+/**
+ * Answers the requests for one open partition of a clustered fleet. They come from the nodes' routers, and from other partitions
+ * that transfer messages to it.
+ */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -29,14 +32,14 @@ import { receiveBlob } from './blob-transfer.ts';
 import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
-const ANSWER_MS = 2_000; // well within the time for which a sender waits
+const ANSWER_MS = 2_000; // a slower request is answered with `pending`, well before the sender times out
 
 export interface ServedPartition {
   readonly flow: Flow;
   readonly client: FlowClient;
   readonly log: OutputLog;
   readonly blobs: Blobs;
-  /** The contracts that this code accepts, by type. */
+  /** The contracts that this node's version of the fleet accepts, by type. */
   readonly inputs: ReadonlyMap<string, Contract>;
 }
 
@@ -45,7 +48,7 @@ export class PartitionServer {
   readonly #results: ResultWatch;
   readonly #messages: AccessServer;
   readonly #jobs = new Jobs();
-  /** By token. A repeat joins the request that is still running. */
+  /** The requests in progress, by token. A repeat shares the one that is still running. */
   readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
 
   constructor(served: ServedPartition) {
@@ -64,7 +67,7 @@ export class PartitionServer {
     return { ok: true, ...answer };
   }
 
-  /** Includes the messages that are on their way to another partition. */
+  /** The partition's status. Messages in transit to another partition count as open. */
   async status(): Promise<FlowStatus> {
     const [status, { inTransit }] = await Promise.all([this.#served.flow.status(), this.#totals()]);
     return { ...status, open: status.open + inTransit };
@@ -155,14 +158,14 @@ export class PartitionServer {
         );
       }),
     );
-    // The whole batch is repeated, in which those that were taken are duplicates.
+    // On a transient error the sender repeats the whole batch, and the inputs that were accepted are then deduplicated.
     for (const one of outcomes)
       if ('error' in one && (isPassing(one.error) || one.error.code === 'overloaded')) throw decodeError(one.error);
     if (via.length > 0) await client.transferred(via);
     return outcomes;
   }
 
-  /** The number of transfers that it had received before a moment at which it had no work. */
+  /** Waits until the partition is idle, and returns the number of transfers that it had received by then. */
   async #settled(): Promise<number> {
     for (let { received } = await this.#totals(); ;) {
       await this.#served.flow.settled();

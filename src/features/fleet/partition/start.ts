@@ -1,4 +1,7 @@
-/** The partitions of a fleet on a node: the hosts that the node may hold, and the router that reaches all of them. */
+/**
+ * Sets up the partitions of a clustered fleet on a node: one leased host for each partition, which the node may come to own, and
+ * the router that reaches all partitions wherever they are open.
+ */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
@@ -28,7 +31,7 @@ import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
 import { FleetTables } from './tables.ts';
 
-const ASK_MS = 10_000; // a partition answers within two seconds, if only to say that it is still working
+const ASK_MS = 10_000; // a partition answers within two seconds, if only with `pending`
 const PATIENCE_MS_MIN = 30_000;
 const EXPIRE_EVERY_MS = 600_000;
 const RATE_RETRY_MS = 5_000;
@@ -47,7 +50,7 @@ export interface PartitionServices {
   ) => PartitionOptions['budgets'] & { readonly confirm: FlowInternals['confirmReservation'] };
   /** Connects to another fleet of the same database. */
   readonly connect: (fleet: string) => Promise<ClusterLink>;
-  /** Further actors and commands of the first partition. */
+  /** Additional actors and commands for the first partition. */
   readonly ofFirst?: Pick<HostInternals, 'rooms' | 'commands'>;
 }
 
@@ -58,7 +61,7 @@ export interface Partitions {
   readonly calls: FleetRouter['calls'];
   readonly access: FleetRouter['access'];
   readonly readState: FleetRouter['readState'];
-  /** Only the partitions that this node holds. */
+  /** Covers only the partitions that this node owns. */
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
@@ -122,7 +125,7 @@ export async function startPartitions(
   });
   const takeRate = (agent: string, limit: RateLimit): Promise<number> =>
     tables.takeRate(agent, limit).catch(async (error: unknown) => {
-      if (link.closed.aborted) return 1; // no partition is open any more
+      if (link.closed.aborted) return 1; // the node is closing and no partition is open, so the value is unused
       node.report('error', `the rate limit of ${agent} cannot be read, so it starts nothing: ${messageOf(error)}`);
       await sleep(RATE_RETRY_MS, undefined, { ref: false });
       return takeRate(agent, limit);
@@ -130,7 +133,8 @@ export async function startPartitions(
   const limits = new NodeLimits(takeRate);
   const held = new Set<OpenPartition>();
 
-  // Each partition has its own, or the node would repeat every gauge for each partition that it has ever held.
+  // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would keep reporting the gauges of
+  // every partition that it has ever owned.
   const measured = new Map<Metrics, number>();
   telemetry.gauges(function* () {
     for (const [metrics, number] of measured)
@@ -174,7 +178,8 @@ export async function startPartitions(
   };
   const host = fleetHost(fleet, router, held);
   const status: Flow['status'] = async () => {
-    const parts = await Promise.allSettled([...held].map(({ server }) => server.status())); // one may be closing
+    // A partition that is closing may fail to answer.
+    const parts = await Promise.allSettled([...held].map(({ server }) => server.status()));
     return mergeStatus(parts.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : [])));
   };
   return {
@@ -212,7 +217,10 @@ async function expireClaims(tables: FleetTables, node: ClusterNode, signal: Abor
   }
 }
 
-/** A fleet in a cluster has no single host. This stands in for one as far as that has a meaning. */
+/**
+ * Builds the `host` property of a clustered fleet, which has no single host. Queries and alerts work, and the other members
+ * throw.
+ */
 function fleetHost(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPartition>): OpenHost {
   const refuse = (member: string) => (): never => {
     throw new SkeinError(

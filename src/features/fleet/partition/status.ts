@@ -1,4 +1,4 @@
-/** The status of a fleet, from those of its partitions. */
+/** Merges the statuses of a clustered fleet's partitions into the status of the whole fleet. */
 import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../../flow/core/index.ts';
 
 /** Counts are summed. A latency is the highest of any partition. */
@@ -27,7 +27,7 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
 }
 
-/** A canary is on trial until every partition has the same verdict. */
+/** Merges the state of an agent's canary version. It stays `trying` until every partition has the same verdict. */
 function mergeRelease(parts: readonly AgentStatus[]): AgentStatus['release'] {
   const all = parts.flatMap(({ release }) => release ?? []);
   const same = all.filter(({ edition }) => edition === all[0]!.edition);

@@ -1,4 +1,8 @@
-/** What the partitions of a fleet share in PostgreSQL: their placements, the claims of idempotency keys, rate limits and offers. */
+/**
+ * The PostgreSQL tables that the partitions of a clustered fleet share: the partitions' placements (required node labels), the
+ * partition that each idempotency key was claimed for, the agents' rate limits, and the contracts that each fleet offers to
+ * others.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
@@ -26,7 +30,8 @@ const STEPS = [
   ) WITH (fillfactor = 20)`,
 ];
 
-// A claim outlasts the key in its partition, which counts for a day from the message's arrival.
+// A claim lasts 25 hours, so that it outlives the partition's own record of the key, which lasts a day from the message's
+// arrival.
 const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
   FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
   ON CONFLICT (hash) DO UPDATE SET
@@ -37,10 +42,10 @@ const EXPIRE_MAX = 10_000;
 const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN
   (SELECT hash FROM skein.fleet_key WHERE expires_at < now() LIMIT ${EXPIRE_MAX} FOR UPDATE SKIP LOCKED)`;
 
-const GRANT_MS = 50; // a node takes the attempts of this much time at once, as far as the burst allows
-const RESERVE_MS = 1_000; // how far ahead a node may book; booking makes the nodes take turns
+const GRANT_MS = 50; // a node takes this much time's worth of attempts at once, as far as the burst allows
+const RESERVE_MS = 1_000; // how far ahead a node may reserve attempts; reserving makes the nodes take turns
 const NOW_MS = 'extract(epoch FROM statement_timestamp())::numeric * 1000';
-// The generic cell rate algorithm. $4 is the time that the attempts use up, and $5 that of a whole burst.
+// The generic cell rate algorithm (GCRA). $4 is the time that the attempts use up, and $5 that of a whole burst.
 const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_MS} + $4::numeric)
   ON CONFLICT (fleet, agent, "limit") DO UPDATE SET due_ms = greatest(r.due_ms, ${NOW_MS}) + $4::numeric
     WHERE r.due_ms + $4::numeric - $5::numeric <= ${NOW_MS} + ${RESERVE_MS}
@@ -48,7 +53,7 @@ const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_M
 
 export interface StoredLayout {
   readonly layout: Layout;
-  /** By partition. */
+  /** The placement of each partition, by number. */
   readonly placements: readonly Placement[];
 }
 
@@ -57,14 +62,17 @@ export class FleetTables {
   readonly #fleet: string;
   readonly #closed: AbortSignal;
 
-  /** Until `closed` is aborted, the methods wait out an outage of the database. */
+  /** Until `closed` is aborted, the methods retry during a database outage. */
   constructor(database: Database, fleet: string, closed: AbortSignal) {
     this.#database = database;
     this.#fleet = fleet;
     this.#closed = closed;
   }
 
-  /** Stores the placements that are new, checks the definition against the others, and publishes its offers. `labels` are the node's. */
+  /**
+   * Registers the fleet's definition: stores new placements, checks it against the stored ones, and publishes its offers.
+   * `labels` are the node's.
+   */
   async settle(
     { agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>,
     count: number,
@@ -110,7 +118,7 @@ export class FleetTables {
     });
   }
 
-  /** See `ClaimKeys`. */
+  /** Claims idempotency keys, and returns the partition that each was first claimed for. */
   async claim(claims: readonly KeyClaim[]): Promise<number[]> {
     const hashes = claims.map(({ type, key }) => sha256Hex(`${this.#fleet} ${type} ${key}`).slice(0, 32));
     const first = new Map(claims.map(({ partition }, i) => [hashes[i]!, partition] as const).toReversed());
