@@ -54,8 +54,8 @@ export interface RecallStore {
 }
 
 /**
- * Maps the context of a metered agent (one that starts costly programs, such as a coding agent) to its memory and the id of its
- * cluster, for those programs.
+ * Maps the context of a metered agent (one that reserves budget per step, such as a coding agent) to its memory and the id of its
+ * cluster, for the programs that it starts.
  */
 export const fleetMemories: WeakMap<
   object,

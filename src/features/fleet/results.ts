@@ -1,4 +1,7 @@
-/** Awaits the results of many messages over a few exchanges with a fleet, so that slow messages do not hold up the others. */
+/**
+ * Lets a client await the results of many messages over a few long polls to a fleet, so that slow messages do not block the
+ * others. It has both the fleet's side and the client's.
+ */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../flow/index.ts';
@@ -14,12 +17,18 @@ const IDS_MAX = 1_000;
 
 type Ended = (readonly [id: string, outcome: Outcome])[];
 
-/** The own id of the message with this id or chosen id, or the argument if there is none. */
+/**
+ * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
+ * message.
+ */
 export async function ownId(access: MessageAccess, id: string): Promise<string> {
   return (await access.parts(id))[0]?.id ?? id;
 }
 
-/** The fleet's side. With `wait`, answers as soon as one message has ended, or after a moment. */
+/**
+ * The fleet's side: returns the outcomes of those messages that have ended. With `wait`, it answers as soon as one has, or after
+ * `POLL_MS`.
+ */
 export async function endedResults(
   flow: Pick<Flow, 'result'> & { readonly access: MessageAccess },
   ids: readonly string[],
@@ -41,7 +50,7 @@ export async function endedResults(
   });
   try {
     await (wait ? Promise.race([...watches, sleep(POLL_MS, null, { signal })]) : Promise.all(watches));
-    await nextTurn(); // for the other results of the same commit
+    await nextTurn(); // lets the other results of the same commit arrive
   } finally {
     stop.abort(REQUEST_ENDED);
   }
@@ -49,7 +58,7 @@ export async function endedResults(
   return fitting(ended);
 }
 
-/** The client's side. */
+/** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. */
 export class ResultWaiters {
   readonly #connection: FleetConnection;
   readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
@@ -60,7 +69,7 @@ export class ResultWaiters {
     this.#connection = connection;
   }
 
-  /** Null if the message has not ended after `waitMs`. */
+  /** Returns the outcome of a message, or null if it has not ended after `waitMs`. */
   async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
     const awaited = waitMs > 0 && !signal.aborted ? await this.#await(id, waitMs, signal) : null;
     return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
@@ -100,7 +109,8 @@ export class ResultWaiters {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }
     this.#polls -= 1;
-    // Slow messages join the next poll, which leaves the others free for new ones.
+    // If none ended, these messages are slow. They join the next poll instead of starting their own, which keeps polls free for
+    // new messages.
     const areSlow = ended.size === 0 && this.#unasked.size <= ids.length;
     if (!areSlow || this.#polls === 0) void this.#poll();
   }

@@ -1,4 +1,7 @@
-/** A message's stream that continues after its last event when its source is replaced. */
+/**
+ * Wraps a message's stream so that it resumes after its last event when its source is replaced, as when the fleet is
+ * hot-reloaded.
+ */
 import { CancelledError, MessageFailedError } from '../../core/kernel/index.ts';
 import { type MessageStream, messageStream, type StreamEvent } from '../flow/index.ts';
 

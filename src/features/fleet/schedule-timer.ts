@@ -1,11 +1,14 @@
-/** Reports the real time to a fleet's schedules. */
+/**
+ * The timer behind a fleet's cron schedules. It only sends the current time to the fleet when a schedule is due; the schedule's
+ * agent decides which ticks to emit (see `schedules.ts`).
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../flow/index.ts';
 import { ClockReport, CORRECTION_MS, type Timetable } from './schedules.ts';
 
-const SLEEP_MS_MAX = 10_000; // timers do not follow a clock that is set, or a machine that is suspended
+const SLEEP_MS_MAX = 10_000; // sleep in short steps, because a timer does not notice a clock change or a suspended machine
 
-/** Runs until `signal` is aborted. One report is in flight at a time, so a halt lets none pile up. */
+/** Runs until `signal` is aborted. Only one report is in flight at a time, so reports do not pile up during a halt. */
 export async function runTimetable(
   flow: Pick<Flow, 'send' | 'result'>,
   timetable: Timetable,
@@ -14,10 +17,11 @@ export async function runTimetable(
   while (!signal.aborted) {
     const now = Date.now();
     try {
-      const { id } = await flow.send(ClockReport, { schedule: timetable.name, now }, { traceparent: '' }); // a trace of its own
+      // An empty `traceparent` starts a new trace.
+      const { id } = await flow.send(ClockReport, { schedule: timetable.name, now }, { traceparent: '' });
       await flow.result(id);
     } catch {
-      // A failed report is a dead letter, and leaves the stored time as it was: the next report covers its ticks.
+      // A failed report becomes a dead letter and leaves the stored time unchanged, so the next report covers its ticks.
     }
     const next = timetable.next(now);
     if (next === null) return;

@@ -11,7 +11,10 @@ import { acceptPayload } from '../flow/payloads.ts';
 
 const ON_TIME_MS = 60_000;
 const TICKS_PER_MESSAGE = 100;
-/** As in cron(8): a clock that is set back further was wrong, and the schedule follows the new time. Otherwise no tick is repeated. */
+/**
+ * As in cron(8): if the clock is set back by more than this, it counts as a correction and the schedule follows the new time.
+ * After a smaller step back, no tick is repeated.
+ */
 export const CORRECTION_MS: number = 3 * 3_600_000;
 
 /** A message that a fleet sends to its own agents at the times of a cron expression. */
@@ -61,7 +64,7 @@ export class Timetable {
 
   /** Throws `InvalidOptionError` for a bad expression or time zone, and `InvalidDataError` for bad data. */
   constructor(owner: string, { cron, timeZone = 'UTC', contract, data, catchUp = 'latest', name = contract.type }: Schedule) {
-    // croner reads text with a colon as a single date.
+    // The croner library would read text with a colon as a single date, so reject it.
     const checked = cron.includes(':')
       ? { valid: false, message: 'it has a colon' }
       : Cron.validate(cron, { timezone: timeZone });
@@ -102,9 +105,10 @@ export function scheduleAgent(timetables: readonly Timetable[]): Agent {
   const options = { inputs: [ClockReport], outputs, state: { pattern: '', after: 0 } };
   return agent('skein-schedule', options, (report, ctx) => {
     const timetable = timetables.find(({ name }) => name === report.schedule);
-    if (timetable === undefined) return ctx.setState(null); // removed from the fleet while the report was queued
+    if (timetable === undefined) return ctx.setState(null); // the schedule was removed while the report was queued
     const pattern = `${timetable.cron} ${timetable.timeZone}`;
-    // A new or changed schedule has missed nothing.
+    // `after` is the time up to which ticks have been emitted. A new or changed schedule, or one after a clock correction, starts
+    // from the reported time and has no ticks to catch up.
     const isCorrected = ctx.state.after - ctx.now > CORRECTION_MS;
     const reported = report.now - ctx.now > CORRECTION_MS ? ctx.now : report.now;
     const after = ctx.state.pattern === pattern && !isCorrected ? ctx.state.after : reported;

@@ -1,4 +1,7 @@
-/** Requests of any size over a command socket. One that does not fit the socket is passed as a file beside the socket's store. */
+/**
+ * Sends requests of any size over a host's command socket, which is located by the path of the host's store. A request that is
+ * too large for the socket is passed as a file beside that store.
+ */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { askHost } from '../../platform/host-commands.ts';
@@ -7,7 +10,7 @@ import { INLINE_BYTES_MAX } from './wire.ts';
 import { temporaryName } from '../../runtime/embedded/process-identity.ts';
 import { REQUEST_FOLDER } from './names.ts';
 
-/** Text if nothing answered. */
+/** Sends a request. If nothing answered, it returns the reason as a string. */
 export async function askSocket(
   store: string,
   verb: string,
@@ -26,7 +29,7 @@ export async function askSocket(
   }
 }
 
-/** The request that `askSocket` sent to the store in `directory`. */
+/** The receiving side: returns the request that `askSocket` sent to the store in `directory`. */
 export async function socketRequest(directory: string, { request, file }: ControlRequest): Promise<unknown> {
   return typeof file === 'string' ? JSON.parse(await readFile(join(directory, REQUEST_FOLDER, basename(file)), 'utf8')) : request;
 }

@@ -23,7 +23,10 @@ export interface SubscribeOptions<C extends Contract = Contract> {
 /** Receives the data of one output, and the output with its number and headers. */
 export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output: FlowOutput) => unknown;
 
-/** `follows` is present where outputs were erased: the number before this one, or the last that retention has deleted. */
+/**
+ * An output in the log. `follows` is present where erased outputs leave a gap in the numbers. It is the number of the previous
+ * output, or of the last one that retention has deleted.
+ */
 export type LoggedOutput = FlowOutput & { readonly follows?: number };
 
 /** A fleet's output log and cursors. */
@@ -32,7 +35,7 @@ export interface OutputLog {
   readonly types: readonly string[];
   /** Creates or moves the cursor as `SubscribeOptions.from` describes, and returns it. */
   start(name: string, from: SubscribeOptions['from']): Promise<number>;
-  /** The next outputs. With `wait`, an empty answer takes a moment, or ends when an output arrives. */
+  /** Reads the outputs after a number. With `wait`, it long-polls briefly if there are none yet. */
   read(after: number, wait: boolean, signal?: AbortSignal): Promise<readonly LoggedOutput[]>;
   acknowledge(name: string, number: number): Promise<void>;
 }
@@ -55,7 +58,10 @@ export async function subscribe<C extends Contract>(
   return consume(log, options, types, (output) => subscriber(output.message.data as DataOf<C>, output));
 }
 
-/** Hands each output of these types (null: of any) to `receive`, and stores the cursor after each page and before it throws. */
+/**
+ * Passes each output of these types (or of any, if `types` is null) to `receive`. It stores the cursor after each page, and
+ * before it rethrows an error.
+ */
 export async function consume(
   log: OutputLog,
   { name, from, follow = true, signal }: Omit<SubscribeOptions, 'contracts'>,
@@ -83,7 +89,8 @@ export async function consume(
         cursor = output.number;
       }
     } catch (error) {
-      if (cursor > stored) await log.acknowledge(name, cursor).catch(() => {}); // the subscriber's error matters more
+      // A failure here must not hide the subscriber's error.
+      if (cursor > stored) await log.acknowledge(name, cursor).catch(() => {});
       throw error;
     }
     if (cursor > stored) await log.acknowledge(name, cursor);

@@ -1,4 +1,7 @@
-/** The system agent behind `ctx.authorize`. The policy gate does the work, by holding or denying the message that would start it. */
+/**
+ * The system agent behind `ctx.authorize`, which asks whether a tool call may proceed. Its handler does nothing: the policy gate
+ * decides, by allowing or denying the message to this agent, or holding it for approval.
+ */
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { TOOL_AGENT, TOOL_TYPE } from '../flow/core/index.ts';
 import { agent } from '../flow/open.ts';

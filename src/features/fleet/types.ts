@@ -81,19 +81,19 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly outputs: readonly Contract[];
   /** Its feature flags. */
   readonly flags: readonly FeatureFlag[];
-  /** @internal */
+  /** @internal How long history is kept. */
   readonly retention: Retention | undefined;
-  /** @internal */
+  /** @internal The fleet's own Cedar rules. */
   readonly policy: FleetOptions['policy'];
-  /** @internal */
+  /** @internal Whether the fleet as a whole has a budget. */
   readonly hasBudget: boolean;
-  /** @internal */
+  /** @internal The options for opening its memory. */
   readonly memoryOptions: () => Partial<MemoryOptions>;
-  /** @internal */
+  /** @internal Its validated schedules. */
   readonly timetables: readonly Timetable[];
-  /** @internal */
+  /** @internal The topics that it reads inputs from. */
   readonly sources: readonly Source[];
-  /** @internal */
+  /** @internal The topics that it publishes outputs to. */
   readonly sinks: readonly Sink[];
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
@@ -135,7 +135,7 @@ export type FleetEvent =
   | { readonly kind: 'mesh'; readonly detail: string }
   /** A source or sink has failed or recovered. */
   | { readonly kind: 'topic'; readonly level: 'info' | 'warn'; readonly detail: string }
-  /** The fleet has stopped for good, for example because the disk is full. */
+  /** The fleet has stopped permanently, for example because the disk is full. */
   | { readonly kind: 'crashed'; readonly detail: string };
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
@@ -163,7 +163,7 @@ export interface RunningFleet<Types extends string = string>
   readiness(): Promise<Readiness>;
 }
 
-/** What a fleet needs beside its flow. */
+/** The services that `compose` connects a fleet's agents to. */
 export interface FleetServices {
   readonly memory: RecallStore;
   readonly remote: RemoteCalls;
@@ -178,7 +178,7 @@ export interface FleetServices {
   readonly mesh?: HandlerMesh | undefined;
 }
 
-/** Where the load and the halts of a fleet's shards are read. */
+/** Lets the broker read the load and the halts of a fleet's shards, the agents that bid for requests. */
 export interface ShardProbe {
   /** The state directory with the halt record. A simulation has none. */
   readonly home?: string;
@@ -190,7 +190,7 @@ export interface ShardProbe {
   hasState(agent: Agent['plan'], key: string): Promise<boolean>;
 }
 
-/** What a shard brings to its fleet, so that other fleets load none of it. */
+/** The hooks that a shard adds to its fleet. They come with the shard, so that a fleet without shards loads none of that code. */
 export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
   /** Called on the first shard of a fleet. Returns the agents to add, and throws if the given ones do not fit together. */

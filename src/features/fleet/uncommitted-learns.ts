@@ -1,6 +1,7 @@
 /**
- * Deletes the requests of `ctx.learn` that will never be learned. A request is stored before its handler commits, so a crash, a
- * timeout or a cancellation can leave one behind, and so can dropping its dead letter.
+ * Garbage-collects the pending requests of `ctx.learn` that will never be learned. A request is stored before its handler
+ * commits, so a crash, a timeout or a cancellation can leave one behind, and so can dropping its dead letter. A request is kept
+ * while its handler may still commit, or a committed message refers to its key.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ROOM } from '../../core/contracts/host.ts';
@@ -8,14 +9,18 @@ import type { OpenHost } from '../../platform/open-host.ts';
 import { FLOW_ROOM, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
 import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './recall.ts';
 
-const SOON_MS = 1000; // while requests of this process have neither committed nor been deleted
+const SOON_MS = 1000; // the sweep interval while this process has stored requests whose fate is still open
+/** The interval of a full sweep, which also covers the requests of earlier processes. */
 const FULL_MS = 60_000;
 const PAGE = 500;
 
 type Place = readonly [room: string, table: string, prefix: string];
 const IN_TRANSIT: Place = [HOST_ROOM, 'outbox', ''];
 const QUEUE: Place = [FLOW_ROOM, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
-/** Where a committed request is named. In this order, a message that moves between two reads is found by a later one. */
+/**
+ * The tables in which a committed message can refer to a request. They are read in this order, so that a message that moves
+ * between two reads is found by a later one.
+ */
 const PLACES: readonly Place[] = [IN_TRANSIT, QUEUE, [HOST_ROOM, DEAD_TABLE, ''], IN_TRANSIT, QUEUE];
 
 export interface StoredRequest {
@@ -34,7 +39,7 @@ export interface RequestStore extends Omit<RecallStore['pending'], 'put'> {
 export interface SweptPartition {
   readonly host: Pick<OpenHost, 'read'>;
   readonly stopping: AbortSignal;
-  /** False if another process may have opened the partition. */
+  /** Returns false if another process may have taken over the partition. */
   readonly isHeld?: () => boolean;
 }
 
@@ -45,7 +50,10 @@ export interface PartitionMemory extends RecallStore {
 
 export class SweptRequests {
   readonly #store: RequestStore;
-  /** By key: the item whose handler has stored it in this process. While that item is open, the request may still commit. */
+  /**
+   * By request key: the item (`<agent>/<message id>`) whose handler stored it in this process. While that item is open, the
+   * request may still commit.
+   */
   readonly #origins = new Map<string, { readonly item: string; isStored: boolean }>();
   #discarding: Promise<unknown> = Promise.resolve();
   #onPut: () => void = () => {};
@@ -75,7 +83,10 @@ export class SweptRequests {
     return this.#store.remove(key);
   }
 
-  /** Sweeps now, and then until the partition stops. What earlier processes stored and did not commit, they never will. */
+  /**
+   * Sweeps now, and then periodically until the partition stops. A request that an earlier process stored and did not commit will
+   * never be committed.
+   */
   async sweep(partition: SweptPartition): Promise<void> {
     const { stopping } = partition;
     const pause = (ms: number, signal: AbortSignal): Promise<void> =>
@@ -86,7 +97,7 @@ export class SweptRequests {
         await this.#sweepOnce(partition, isFull);
         if (isFull) fullAt = performance.now() + FULL_MS;
       } catch {
-        // The next round tries again, and until then an erasure lists what is left.
+        // The next round tries again. Until then, an erasure reports the requests that remain.
       }
       if (this.#origins.size === 0) {
         const put = new AbortController();

@@ -1,4 +1,9 @@
-/** Applies commits to the rows of the message index that they concern, and collects the changes. Pure. */
+/**
+ * Applies journaled commits to rows of a partition's message search index, and collects the resulting changes. Does no I/O.
+ *
+ * A row is an item: one message at one agent, with the key `<agent>/<message id>` (an id has 32 characters). Its position orders
+ * it by time, and is offset by `OPEN_POSITION` while the message is unfinished.
+ */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import {
   type IndexChange,
@@ -19,14 +24,14 @@ export function parseRow({ position, id, letter, value }: IndexRow): Indexed {
 }
 
 export class Batch {
-  /** The last position that was given out, without `OPEN_POSITION`. */
+  /** The last position that was assigned, without `OPEN_POSITION`. */
   position: number;
-  /** All by item. */
+  /** The rows before the batch, and (`#rows`) after it, by item key. */
   readonly #stored: ReadonlyMap<string, Indexed>;
   readonly #rows: Map<string, Indexed>;
   readonly #itemOfLetter = new Map<string | null, string>();
 
-  /** `stored` has the rows of all messages and dead letters that the commits name. */
+  /** `stored` has the rows of all messages and dead letters that the commits mention. */
   constructor(stored: readonly IndexRow[], position: number) {
     this.position = position;
     this.#stored = new Map(stored.map(parseRow).map((row) => [`${row.entry.agent}/${row.id}`, row]));
@@ -92,12 +97,12 @@ export class Batch {
 
   #fail(letter: DeadLetter, ended: readonly Indexed[]): void {
     const { id: own, entry: failure } = letterEntry(letter);
-    // The letters of earlier releases do not name their message, which ended in the same commit.
+    // The dead letters of earlier releases do not name their message, so look for it among those that ended in the same commit.
     const candidates = (letter.resume === undefined ? ended : [])
       .map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!)
       .filter(({ id, entry }) => entry.agent === failure.agent && (entry.correlation ?? id) === failure.correlation)
       .filter(({ entry }) => entry.state !== 'failed');
-    // A handler that returned an invalid result has failed too.
+    // Prefer a message that ended without a result. Otherwise it is one whose handler returned an invalid result.
     const source =
       candidates.find(({ entry }) => entry.state === 'cancelled') ?? (letter.reason === 'invalid' ? candidates[0] : undefined);
     const id = source?.id ?? own;

@@ -1,4 +1,7 @@
-/** Reads from a journaled commit what it did to messages. It understands the journals of every release. Pure. */
+/**
+ * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
+ * journals of every release, and does no I/O.
+ */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
 import { type Json, messageOf } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -19,15 +22,20 @@ import type { Entry } from './entry.ts';
 
 const TABLES = [ITEM_TABLE, VIEW_TABLE, DEAD_TABLE];
 
-/** Items are named by their keys, `<agent>/<message id>`. Null stands for a deletion. */
+/**
+ * The changes of one commit. An item is one message at one agent, with the key `<agent>/<message id>`. A null value is a
+ * deletion.
+ */
 export interface MessageCommit {
-  /** 0 if it has no input. */
+  /** The commit's time, or 0 if it has no input. */
   at: number;
   readonly items: (readonly [item: string, entry: Entry | null])[];
   readonly letters: (readonly [key: string, letter: DeadLetter | null])[];
-  /** The items whose handlers returned. */
+  /** The items whose handlers returned normally. In a stored outcome, the field `said` marks that. */
   readonly returned: Set<string>;
-  /** Of ended items. A handler's last attributes may be in no record of its item. */
+  /**
+   * The final published state of items that ended. A handler's last attributes may be only here, and in no record of its item.
+   */
   readonly views: Map<string, EndedView>;
 }
 
@@ -87,7 +95,9 @@ export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, s
   };
 }
 
-/** The key that a sender passed, or the value of the field that the contract names. */
+/**
+ * The idempotency key that the sender passed, or the value of the contract's idempotency field. Undefined for a generated key.
+ */
 function chosenKey({ id, idempotencyKey: key, type, data }: Envelope): string | undefined {
   if (key === id || key.startsWith(`again ${id}`)) return undefined;
   const wrapped = (data as { readonly type?: unknown } | null)?.type;

@@ -1,4 +1,7 @@
-/** What the message index knows about one message at one agent, and the terms under which it is found. Pure. */
+/**
+ * An entry of the message search index, which describes one message at one agent, and the terms under which it is found. Terms
+ * are stored as keyed hashes. Does no I/O.
+ */
 import { type DeadLetter, messageIn } from '../../../core/contracts/host.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { hashKey } from '../../../core/structures/index.ts';
@@ -10,7 +13,7 @@ export interface Entry {
   readonly agent: string;
   readonly type: string;
   readonly state: MessageState;
-  /** The input that caused it, if it is none itself. */
+  /** The id of the input that caused it, unless it is an input itself. */
   readonly correlation?: string | undefined;
   /** The id that its sender chose. */
   readonly name?: string | undefined;
@@ -23,12 +26,15 @@ export interface Entry {
   readonly errorClass?: string | undefined;
   /** The step that failed. */
   readonly step?: string | undefined;
-  /** It is still stopping or compensating. */
+  /** Set if it was cancelled and is still stopping or compensating. */
   readonly isCancelled?: true | undefined;
-  /** Another partition handles the message, and does not know its idempotency key. */
+  /**
+   * Set if another partition handles the message. The entry only keeps the idempotency key, which that partition does not know.
+   */
   readonly isForwarded?: true | undefined;
 }
 
+/** The key with which terms are hashed. */
 export type Secret = readonly [number, number];
 
 /** Each kind of term has its own prefix. Values of all fields share one, so that free text needs a single lookup. */
@@ -47,7 +53,7 @@ export function termsOf(entry: Entry): string[] {
   return [TERMS.state(entry.state), ...valuesOf(entry).map(TERMS.value), ...errorWords(entry).map(TERMS.word)];
 }
 
-/** 48 bits. Hashes collide, so a search checks the rows that it finds. */
+/** Hashes a term to 48 bits. Hashes can collide, so a search checks the rows that it finds. */
 export function hashTerm(secret: Secret, term: string): number {
   hashKey(secret, term, hash);
   return (hash[1]! & 0xffff) * 2 ** 32 + (hash[0]! >>> 0);
@@ -58,7 +64,7 @@ export function valuesOf({ agent, type, correlation, name, key, idempotencyKey, 
   return values.filter((value) => value !== undefined).map(String);
 }
 
-/** A contract is known by its type, such as `shop.event.order.v1`, and by the name in that. */
+/** The names by which a contract is found: its type, such as `shop.event.order.v1`, and its short name, `order`. */
 export function typeNames(type: string): string[] {
   return [type, ...type.split('.').slice(2, 3)];
 }
@@ -67,7 +73,7 @@ export function errorWords({ error, errorClass = '', step = '' }: Entry): string
   return error === undefined ? [] : splitWords(`${errorClass} ${step} ${error}`);
 }
 
-/** In scripts that are written without spaces, each character is a word. */
+/** Splits text into words. In scripts that are written without spaces, each character is a word. */
 export function splitWords(text: string): string[] {
   const spaced = fold(text).replaceAll(/[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]/gu, ' $& ');
   return spaced.match(/[\p{L}\p{M}\p{N}]+/gu) ?? [];
@@ -77,7 +83,7 @@ export function fold(text: string): string {
   return text.trim().normalize().toLowerCase();
 }
 
-/** Empty for a timer, and for a message that was too large to keep or was malformed. */
+/** Parses the envelope in a dead letter. It is empty for a timer, and for a message that was malformed or too large to keep. */
 export function letterEnvelope({ bytes }: DeadLetter): Partial<Envelope> {
   try {
     return Object(JSON.parse(bytes ?? '{}')) as Partial<Envelope>;
@@ -86,12 +92,12 @@ export function letterEnvelope({ bytes }: DeadLetter): Partial<Envelope> {
   }
 }
 
-/** The agent of a fleet or flow that a dead letter is for, if it is for one. */
+/** The agent of a fleet or flow that a dead letter was addressed to, if any. */
 export function letterAgent({ kind, audience }: DeadLetter): string | undefined {
   return kind === 'own' ? audience.split(`/${FLOW_ROOM}/`)[1] : undefined;
 }
 
-/** What a dead letter says about its message by itself. */
+/** Builds an entry from a dead letter alone. */
 export function letterEntry(letter: DeadLetter): { readonly id: string; readonly entry: Entry } {
   const { correlation, session = '' } = letterEnvelope(letter);
   const { type, detail, error, resume } = letter;

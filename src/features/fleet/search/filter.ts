@@ -1,4 +1,4 @@
-/** The filter of a search: which messages match it, and the index terms that lead to them. Pure. */
+/** The filter of a message search: whether an index entry matches it, and which index terms find the candidates. Does no I/O. */
 import { boundedKey, type Json } from '../../../core/kernel/index.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
 import type { Attributes } from '../../flow/core/index.ts';
@@ -8,9 +8,9 @@ import { type Entry, errorWords, fold, splitWords, TERMS, typeNames, valuesOf } 
 
 /** A message must match every field that is given. */
 export interface MessageFilter {
-  /** Any whole value, a state, `name=value` of an attribute, or words of the error. Ignores case. */
+  /** Free text: any whole value, a state, `name=value` of an attribute, or words of the error. Ignores case. */
   readonly q?: string;
-  /** Its own id, the one that its sender chose, or that of the input that caused it. */
+  /** The message's id, the id that its sender chose, or the id of the input that caused it. */
   readonly id?: string;
   /** The ordering key or the idempotency key. */
   readonly key?: string;
@@ -19,7 +19,7 @@ export interface MessageFilter {
   readonly attributes?: readonly (readonly [name: string, value: string])[];
   /** Consecutive words of the error, its class or its step. Ignores case. */
   readonly error?: string;
-  /** `open`: any unfinished state. */
+  /** `open` matches any unfinished state. */
   readonly state?: MessageState | 'open';
   readonly agent?: string;
   readonly type?: string;
@@ -28,7 +28,7 @@ export interface MessageFilter {
   readonly until?: number;
 }
 
-/** Pass an entry that is `masked`, so that no filter can test a guess at an encrypted value. */
+/** Whether an entry matches. Pass it through `masked` first, so that a filter cannot be used to guess an encrypted value. */
 export function matches(filter: MessageFilter, id: string, at: number, entry: Entry): boolean {
   const { q, key, user, error, state = entry.state, attributes = [], since = 0, until = Infinity } = filter;
   const own = new Map(Object.entries(entry.attributes ?? {}).map(([name, value]) => [name, String(value)]));
@@ -51,13 +51,16 @@ export function matches(filter: MessageFilter, id: string, at: number, entry: En
 
 export function masked(entry: Entry, encrypted: readonly string[]): Entry {
   if (encrypted.length === 0) return entry;
-  // As a list, because an encrypted field may have the name of one of these.
+  // Masked as a list and not an object, because an encrypted field may itself be called `key` or `error`.
   const parts: Json = [entry.attributes ?? null, entry.key ?? null, entry.error ?? null];
   const [attributes, key, error] = withoutEncrypted(parts, encrypted) as [Attributes | null, string | null, string | null];
   return { ...entry, attributes: attributes ?? undefined, key: key ?? undefined, error: error ?? undefined };
 }
 
-/** A message that matches has all terms of one of these lists, unless it matches by its own id or a forwarded key. */
+/**
+ * Returns alternative lists of terms. A matching message has all terms of one list, unless it matches by its own id or by an
+ * idempotency key that another partition has indexed.
+ */
 export function termLists({ q, id, key, user, attributes = [], error, state, agent, type }: MessageFilter): string[][] {
   const anyForm = (text: string): string[][] => storedForms(text).map((form) => [TERMS.value(form)]);
   const phrase = (text: string): string[][] => [splitWords(text).map(TERMS.word)].filter(({ length }) => length > 0);
@@ -65,7 +68,7 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
     value === undefined ? [] : [[[TERMS.value(value)]]],
   );
   for (const text of [key, user]) if (text !== undefined) conditions.push(anyForm(text));
-  // Nearly all finished messages are completed, so beside a rare term this one would only add a long list to skip through.
+  // Nearly all finished messages are completed, so next to a rare term, this state term would only slow the query down.
   const isImplied = state === 'completed' && (id ?? key ?? user) !== undefined;
   if (state !== undefined && state !== 'open' && !isImplied) conditions.push([[TERMS.state(state)]]);
   if (error !== undefined) conditions.push(phrase(error));
@@ -77,7 +80,7 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
   return conditions.reduce((lists, options) => lists.flatMap((list) => options.map((terms) => list.concat(terms))), [[]]);
 }
 
-/** Long user ids and idempotency keys are stored as hashes. */
+/** The forms in which a text may be stored. Long user ids and idempotency keys are stored as hashes. */
 export function storedForms(text: string): string[] {
   return [...new Set([text, userKey(text), boundedKey(text)])];
 }

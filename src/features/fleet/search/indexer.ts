@@ -1,4 +1,7 @@
-/** Advances a partition's message index along its journal: in the background while the fleet runs, and before every search. */
+/**
+ * Updates a partition's message search index from its journal, one page at a time: in the background while the fleet runs, and
+ * before every search.
+ */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
@@ -9,12 +12,15 @@ import { Batch } from './batch.ts';
 import { type MessageCommit, readCommits } from './commits.ts';
 import type { Secret } from './entry.ts';
 
-/** While a partition commits, background indexing rests this many times as long as it has worked. */
+/**
+ * While a partition is busy, background indexing pauses this many times as long as it has worked, so it uses about 5% of the
+ * time.
+ */
 const REST_PER_WORK = 19;
 const REST_MS_MAX = 2000;
 
 interface IndexerState {
-  /** The key of the terms' hashes. */
+  /** The key with which terms are hashed. */
   readonly secret: Secret;
   readonly cursor: string | null;
   readonly position: number;
@@ -28,10 +34,13 @@ export interface IndexProgress {
   readonly prunedBefore: number;
 }
 
-/** By index: the last step that this process has queued. Concurrent steps would compute the same change. */
+/**
+ * By index name: the last step that this process has queued. Steps are serialized, because concurrent ones would compute the same
+ * change.
+ */
 const steps = new Map<string, Promise<unknown>>();
 
-/** Indexes what is committed, or as much as it can until `deadline`, a time of `performance.now()`. */
+/** Indexes what is committed, or as much as it can until `deadline`, a `performance.now()` time. */
 export async function catchUp(partition: PartitionReader, tables: SearchTables, deadline: number): Promise<IndexProgress> {
   for (;;) {
     const progress = await queueStep(partition, tables); // oxlint-disable-line no-await-in-loop -- page by page
@@ -39,7 +48,7 @@ export async function catchUp(partition: PartitionReader, tables: SearchTables, 
   }
 }
 
-/** Like `catchUp`, but gives way to the partition's own work. */
+/** Like `catchUp`, but throttled while the partition is busy. */
 export async function indexInBackground(partition: PartitionReader, signal?: AbortSignal): Promise<void> {
   const tables = partition.openSearch();
   try {
@@ -65,7 +74,10 @@ function queueStep(partition: PartitionReader, tables: SearchTables): Promise<In
   return step.finally(() => steps.get(tables.name) === step && steps.delete(tables.name));
 }
 
-/** Null if the index was changed meanwhile. The head is read first, so that an erasure voids a page from before it. */
+/**
+ * Indexes the next page of the journal. Returns null if the index changed meanwhile. Its revision is read before the page, so
+ * that a concurrent erasure makes the write fail instead of restoring erased data.
+ */
 async function indexPage(partition: PartitionReader, tables: SearchTables): Promise<IndexProgress | null> {
   const { revision, prunedBefore, ...head } = await tables.head();
   const { secret, cursor, position }: IndexerState =
@@ -94,12 +106,18 @@ async function indexPage(partition: PartitionReader, tables: SearchTables): Prom
   return (await tables.write({ revision, at, state, ...batch.changes(secret, prunedBefore) })) ? { ...progress, at } : null;
 }
 
-/** Only these can be of a handler. The key of a timer's letter is arbitrary text. */
+/**
+ * Whether a dead letter's key is that of a local message, the only kind that can come from a handler. Other keys, such as a
+ * timer's, may be arbitrary text.
+ */
 export function isOwnLetter(key: string): boolean {
   return key.startsWith('own/');
 }
 
-/** A commit that a pruning kept for an open message also has writes of others, whose ends are gone from the journal. */
+/**
+ * Drops stale writes from commits that are older than the last pruning. Such a commit was kept for an open message, but also has
+ * writes of other messages whose endings were pruned.
+ */
 async function withoutPruned(partition: PartitionReader, commits: MessageCommit[], before: number): Promise<MessageCommit[]> {
   const old = commits.filter(({ at }) => at < before);
   if (old.length === 0) return commits;

@@ -1,13 +1,18 @@
-/** Keeps the message index of an embedded fleet near its journal, on a thread that exists only while there is much to index. */
+/**
+ * Keeps the message search index of an embedded fleet close to its journal. It starts a worker thread only while there is much to
+ * index.
+ */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { ledgerLengthOf } from '../../../runtime/embedded/store/retention.ts';
 
 const LOOK_EVERY_MS = 2000;
-/** A search indexes fewer ledger entries than this by itself, in about the time that a thread takes to start. */
+/** With fewer new ledger entries than this, a search catches up by itself in about the time that a thread takes to start. */
 const ENTRIES_MIN = 10_000;
 
-/** Returns the function that stops it. A failure is left to the next search, which meets and reports it. */
+/**
+ * Starts watching, and returns a function that stops. Indexing errors are ignored here; the next search hits and reports them.
+ */
 export function keepIndexed(home: string, name: string, store: string): () => Promise<void> {
   let thread: Worker | null = null;
   let indexed = 0;
@@ -29,7 +34,7 @@ export function keepIndexed(home: string, name: string, store: string): () => Pr
     try {
       if (thread === null) look();
     } catch {
-      // The host reports a store that cannot be read.
+      // The host itself reports an unreadable store.
     }
   }, LOOK_EVERY_MS).unref();
   return async () => {

@@ -1,4 +1,7 @@
-/** Searches a fleet's messages: the unfinished ones, and then the finished ones, each newest first. */
+/**
+ * Searches a fleet's messages with the indexes of its partitions. Results list the unfinished messages and then the finished
+ * ones, each newest first.
+ */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -23,11 +26,11 @@ export interface FoundMessage extends MessageRow {
   readonly attributes: Attributes;
   readonly errorClass: string | null;
   readonly step: string | null;
-  /** Null once it is retried or dropped. */
+  /** The message's dead letter. Null if it has none, or it was retried or dropped. */
   readonly deadLetter: { readonly host: string; readonly key: string } | null;
 }
 
-/** The place of a message in the order of all partitions and fleets. */
+/** A message's sort key across all partitions and fleets, used for paging. */
 export interface MessagePosition {
   readonly position: number;
   readonly ledger: string;
@@ -35,16 +38,16 @@ export interface MessagePosition {
 
 export interface SearchOptions {
   readonly limit: number;
-  /** Of the last message of the previous page. */
+  /** The position of the last message of the previous page. */
   readonly position?: MessagePosition | undefined;
   /** How long to wait for an index that is behind. Default: until it is current. */
   readonly waitMs?: number;
 }
 
 export interface Hits {
-  /** In no order. They include the first `limit` matches. */
+  /** Unsorted. They include the first `limit` matches, and may include more. */
   readonly hits: readonly (MessagePosition & { readonly message: FoundMessage })[];
-  /** What is missing, in sentences. */
+  /** Notes on what the results may be missing. */
   readonly notes: readonly string[];
   /** False if a region could not be read, or an index is behind. */
   readonly isComplete: boolean;
@@ -89,7 +92,7 @@ export function findMessages(
   });
 }
 
-/** The messages of those dead letters that match. `source` is null for a host that is no fleet or flow. */
+/** Filters dead letters, and adds the message to each match. `source` is null for a host that is not a fleet or flow. */
 export async function matchLetters<T extends { readonly host: string; readonly letter: DeadLetter }>(
   source: FleetSource | null,
   letters: readonly T[],
@@ -111,7 +114,8 @@ export async function matchLetters<T extends { readonly host: string; readonly l
     });
   };
   return withIndexes(source?.partitions ?? [], Infinity, match).catch((error: unknown) => {
-    // Letters can be listed and retried with a damaged journal, unless the filter needs what only the index knows.
+    // If the journal is damaged, dead letters can still be listed and retried, unless the filter needs fields that only the index
+    // has.
     const needsIndex = (filter.q ?? filter.id ?? filter.key ?? filter.attributes) !== undefined;
     if (needsIndex || !(error instanceof StoreError)) throw error;
     return match([]);

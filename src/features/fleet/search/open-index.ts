@@ -13,7 +13,7 @@ import { indexWithoutJournal } from './unjournaled.ts';
 export interface OpenIndex extends IndexProgress {
   readonly ledger: string;
   readonly tables: SearchTables;
-  /** Why the stored index could not be used. */
+  /** Why the stored index could not be used, if a temporary one in memory replaces it. */
   readonly problem?: string;
 }
 
@@ -40,7 +40,8 @@ export async function withIndexes<T>(
       return (await indexWithoutJournal(partition, tables, index.secret)) ? { ...index, tables, problem } : index;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      // The reader may lack the permission to write, or the disk may be full. If the store has failed, this fails too.
+      // Fall back to an index in memory, since this process may lack write permission or the disk may be full. If the store
+      // itself has failed, this fails too.
       return { ...(await update(partition, searchInMemory(stored))), problem: error.message };
     }
   });
@@ -52,7 +53,7 @@ export async function withIndexes<T>(
   }
 }
 
-/** The rows in a range that have all of these terms, highest position first. `limit` is the size of each read. */
+/** Yields the rows in a range that have all of these terms, highest position first. `limit` is the size of each read. */
 export async function* rowsWith(
   { tables, secret }: OpenIndex,
   terms: readonly string[],
@@ -68,7 +69,10 @@ export async function* rowsWith(
   }
 }
 
-/** By message id: the idempotency keys that a filter asks for, of inputs that entered one partition and were handled in another. */
+/**
+ * Finds the inputs with the filter's idempotency key that entered at one partition and were handled in another, which does not
+ * know the key. Returns the keys by message id.
+ */
 export async function forwardedKeys(indexes: readonly OpenIndex[], { q, key }: MessageFilter): Promise<Map<string, string>> {
   const texts = indexes.length === 1 ? [] : [q ?? [], key ?? []].flat().flatMap(storedForms);
   const range = { from: 0, below: OPEN_POSITION, limit: 100 };

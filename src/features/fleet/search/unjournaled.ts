@@ -1,4 +1,8 @@
-/** Indexes a flow that keeps no journal, for one search. Of a finished message, the ledger knows neither keys nor attributes. */
+/**
+ * Builds a temporary search index for a flow that keeps no journal, from its ledger and its open messages. The ledger has no keys
+ * or attributes, so finished messages lack them. In its entries, `said` marks a completed handler, `gave_up` a failed one, and
+ * `took` is the input's type.
+ */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import { FLOW_ROOM, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';

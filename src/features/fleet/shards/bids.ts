@@ -1,4 +1,8 @@
-/** One round of a negotiation: which shards bid for a request, and in what order they rank. */
+/**
+ * One round of bidding for a request in a fleet. A shard is an agent that competes for requests by quoting a price. This file
+ * decides which shards bid, and ranks them by availability, price, load and scope. A `swat` shard works only on open incidents,
+ * and a `replica` is a standby.
+ */
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/flag.ts';
 import { type FlowMessage, labelOf } from '../../flow/core/index.ts';
@@ -6,18 +10,19 @@ import { rankBids } from '../../shards/index.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
+/** The request that is up for bids. */
 export interface Tender {
   readonly message: Pick<FlowMessage, 'id' | 'type' | 'data'>;
-  /** By the name of the flag. */
+  /** The current values of the shards' goals, which are feature flags, by name. */
   readonly goals: ReadonlyMap<string, FlagValue>;
   readonly isIncidentOpen: boolean;
 }
 
-/** It is recorded in the ledger, which cannot be erased, so it quotes nothing of the request. */
+/** The outcome of a round. It is recorded in the ledger, which cannot be erased, so it contains no data of the request. */
 export interface Round {
   /** Best first. */
   readonly bids: readonly { readonly shard: string; readonly usd: number }[];
-  /** By shard: why it would bid only later. */
+  /** By shard: why it cannot bid now, but may later. */
   readonly paused: Readonly<Record<string, string>>;
   /** By shard: why it does not bid. */
   readonly declined: Readonly<Record<string, string>>;
@@ -35,7 +40,8 @@ export function collectBids(shards: readonly ShardAgent[], tender: Tender, condi
     else {
       const tier = open >= atOnce || isBreakerOpen ? 2 : Number(kind === 'replica');
       const labels = kind === 'swat' ? { ...scope, incident: labelOf(data, 'incident')! } : scope;
-      // Among shards that are all full, the shortest queue matters more than the price.
+      // Tier 0 is available, 1 is a standby, and 2 is full or failing. Among full shards the price is ignored, so the shortest
+      // queue wins.
       return { address: name, scope: labels, usd, tier, price: tier === 2 ? 0 : usd, load: open / atOnce + failureRate };
     }
     return [];
@@ -50,7 +56,7 @@ export function collectBids(shards: readonly ShardAgent[], tender: Tender, condi
   return { bids: ranked.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
 }
 
-/** In US dollars, or why the shard declines. */
+/** Returns a shard's bid in US dollars, or a string with the reason why it declines. */
 function priceOf({ plan, terms }: ShardAgent, { message: { type, data }, goals, isIncidentOpen }: Tender): number | string {
   const { name, maxCostUsd = Infinity } = plan;
   const outside = Object.entries(terms.scope).find(([label, value]) => (labelOf(data, label) ?? value) !== value);
@@ -60,7 +66,7 @@ function priceOf({ plan, terms }: ShardAgent, { message: { type, data }, goals, 
     const values = Object.entries(terms.goals).map(([key, flag]) => [key, goals.get(flag.name)!] as const);
     const usd: unknown = terms.bid(structuredClone(data), { type, goals: Object.fromEntries(values) });
     if (usd === null) return 'it declined';
-    if (usd instanceof Promise) usd.catch(() => {}); // reported below
+    if (usd instanceof Promise) usd.catch(() => {}); // avoids an unhandled rejection; the async bid is declined below
     if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0)
       return 'its bid must synchronously return null or a number of at least 0';
     return usd > maxCostUsd ? `its bid of $${usd} exceeds its maxCostUsd of $${maxCostUsd}` : usd;

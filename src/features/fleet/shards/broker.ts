@@ -1,6 +1,6 @@
 /**
- * The system agent that takes each request for a fleet's shards, collects their bids and calls the winner. The award is a stored
- * step and the call is durable, so a request has one shard at a time whichever node fails.
+ * The system agent that receives each request for a fleet's shards (agents that bid for work), collects their bids and calls the
+ * winner. The award is a durable step and the call is durable too, so a request is with one shard at a time even if a node fails.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { BROKER_AGENT, labelOf } from '../../flow/core/index.ts';
@@ -55,7 +55,10 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
   return { ...broker, plan: { ...broker.plan, regions } };
 }
 
-/** Waits while every shard that wants the request is paused. The steps are the same for any shards, so a deployment can change those. */
+/**
+ * Holds rounds of bidding until one has a winner, waiting while every interested shard is paused. The recorded steps do not
+ * depend on which shards exist, so a deployment can change the shards while requests are open.
+ */
 async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<Round> {
   for (let rounds = 0; ; rounds += 1) {
     const round = await ctx.step('bids', () => holdRound(shards, market, ctx));

@@ -13,7 +13,7 @@ import {
 import { shard } from './shard.ts';
 
 const TIMEOUT_MS = 600_000; // the default deadline of `need`
-/** Ignoring one of these would change what the shard does or allows. */
+/** Options that are rejected, because ignoring one would change what the shard does or allows. */
 const UNSUPPORTED = ['role', 'peers', 'requires', 'start', 'onActive', 'onChange', 'onAlert', 'onError', 'retention'] as const;
 
 /** The contract by which a fleet calls a capability in the `work` of a definition. Its data and its result are any JSON. */
@@ -58,7 +58,7 @@ export function shardFromDefinition(definition: ShardDefinition): Agent {
   return shard(name, options, async (input, ctx) => {
     const { capability } = served.find(({ contract }) => contract.type === ctx.message.type)!;
     try {
-      // It has no steps, so a suspension would repeat its effects.
+      // `busy` keeps the handler from being suspended. It has no durable steps, so resuming it would repeat its effects.
       return await ctx.busy(Promise.resolve(handlers.get(capability)!(workOf(capability, input, ctx))));
     } catch (cause) {
       throw cause instanceof MessageFailedError ? new NonRetryableError(cause.message, { cause }) : cause;

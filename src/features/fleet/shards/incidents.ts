@@ -1,4 +1,7 @@
-/** The incidents for which SWAT shards work. Each is an ordering key of one agent, whose state says whether it is open. */
+/**
+ * Tracks the incidents of a fleet. A SWAT shard is an agent that bids only for requests that name an open incident. Each incident
+ * is an ordering key of one built-in agent, whose state says whether it is open.
+ */
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { agent, type Agent } from '../../flow/index.ts';
 

@@ -1,14 +1,17 @@
-/** Whether the requests for the shards of one contract can stay in a region. Only the code decides that, so all nodes agree. */
+/**
+ * Checks data residency for shards (agents that bid for requests): whether a contract's requests can stay within their region. It
+ * depends only on the fleet's definition, so all nodes agree.
+ */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { ShardAgent } from './types.ts';
 
-/** Each region with one of its shards. Empty if a request for one region could be awarded outside it. */
+/** Pairs each region with one of its shards. Empty if a request for one region could be awarded outside it. */
 export function regionsOf(shards: readonly ShardAgent[]): [region: string, shard: string][] {
   if (findUnbound(shards) !== undefined) return [];
   return [...new Map(shards.toReversed().map((shard) => [regionOf(shard)!, shard.plan.name]))];
 }
 
-/** Throws if a request for a shard in one of the regions, which have databases, would be stored elsewhere. */
+/** Throws if a request for a shard in one of `regions`, which have their own databases, would be stored elsewhere. */
 export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]>, regions: readonly string[]): void {
   for (const [type, shards] of byType) {
     const [unbound, region] = [findUnbound(shards), regions.find((name) => shards.some((one) => regionOf(one) === name))];
@@ -19,6 +22,9 @@ export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]
   }
 }
 
+/**
+ * Finds a shard that may receive the requests of other regions: it has no region, or its scope does not restrict it to its own.
+ */
 function findUnbound(shards: readonly ShardAgent[]): ShardAgent | undefined {
   const unplaced = shards.find((one) => regionOf(one) === undefined);
   if (unplaced !== undefined || new Set(shards.map(regionOf)).size === 1) return unplaced;

@@ -1,4 +1,4 @@
-/** Defines a shard as an agent of a fleet. */
+/** Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding. */
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { aContract, fieldsOf } from '../../../core/protocol/index.ts';
@@ -9,7 +9,7 @@ import { incidentAgent, type IncidentStatus } from './incidents.ts';
 import { checkResidency } from './regions.ts';
 import type { Contracts, FleetShardOptions, Goals, ShardAgent } from './types.ts';
 
-const LABELS_MAX = 7; // `rankBids` compares eight, of which one is the incident
+const LABELS_MAX = 7; // `rankBids` compares at most eight labels, and one is reserved for the incident
 
 const RULES = {
   offers: is.required(is.listOf(aContract, 1)),

@@ -1,4 +1,7 @@
-/** Reads how busy the shards of a fleet are, and which of them cannot start work. */
+/**
+ * Surveys the shards of a fleet (agents that bid for requests) before a round of bidding: how busy each is, and which cannot
+ * start work.
+ */
 import { join } from 'node:path';
 import { withAncestors } from '../../../core/protocol/index.ts';
 import { HaltRegister } from '../../../runtime/embedded/index.ts';
@@ -10,7 +13,7 @@ const ANSWER_MS = 3_000;
 const RECENT_MS = 1_000;
 
 export interface Condition {
-  /** Its queued and running messages. */
+  /** The number of its queued and running messages. */
   readonly open: number;
   /** The share of its messages that became dead letters, from 0 to 1. */
   readonly failureRate: number;
@@ -19,29 +22,32 @@ export interface Condition {
   readonly pause: string | null;
 }
 
-/** By shard. */
+/** The condition of each shard, by name. */
 export type Conditions = ReadonlyMap<string, Condition>;
 
-/** By request. */
+/** The shards that this node has recently awarded requests to, by request id. */
 export type RecentAwards = Map<string, { readonly shard: string; readonly at: number }>;
 
 const awarded = new WeakMap<object, RecentAwards>();
 const running = new WeakMap<ShardProbe, Promise<Conditions>>();
 
-/** The requests of one node share a survey that is under way. */
+/** Reads the shards' conditions. Concurrent requests on one node share a survey. */
 export function surveyShards(fleet: string, shards: readonly FlowAgent[], probe: ShardProbe): Promise<Conditions> {
   const survey = running.get(probe) ?? readConditions(fleet, shards, probe).finally(() => running.delete(probe));
   running.set(probe, survey);
   return survey;
 }
 
-/** The same for all partitions of a node. */
+/** Returns a node's recent awards, which all of its partitions share. */
 export function recentAwards(node: object): RecentAwards {
   if (!awarded.has(node)) awarded.set(node, new Map());
   return awarded.get(node)!;
 }
 
-/** An award takes a few commits to reach its shard's queue. Without this, a whole burst would go to one shard. */
+/**
+ * Counts recent awards as load. An award takes a few commits to reach its shard's queue, so a whole burst would otherwise go to
+ * one shard.
+ */
 export function withAwards(conditions: Conditions, awards: RecentAwards, now: number): Conditions {
   const counts = new Map<string, number>();
   for (const [request, { shard, at }] of awards)

@@ -1,4 +1,6 @@
-/** The options of a shard in a fleet, and the agent that it becomes. */
+/**
+ * The types of `shard()`, which defines an agent of a fleet that bids for requests: its options, and the agent that it returns.
+ */
 import type { fleet } from '../../../core/contracts/index.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
 import type { Agent, AgentOptions, FeatureFlag } from '../../flow/index.ts';

@@ -1,4 +1,7 @@
-/** The activities of one simulated process: real handlers, with their deadlines in virtual time. */
+/**
+ * Runs the activities (attempts of handlers) of one simulated fleet process. The handlers are real, but their deadlines are in
+ * virtual time.
+ */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../../core/ports/index.ts';
 import { failureOf } from '../../../runtime/embedded/activities.ts';
@@ -9,7 +12,7 @@ export class HandlerActivities implements Activities {
   readonly #scheduler: Scheduler;
   readonly #table: FlowEngine['activities'];
   readonly #now: () => Millis;
-  /** How to end each running handler; null reports no outcome. */
+  /** A function that ends each running handler. Called with null, it reports no outcome. */
   readonly #running = new Map<string, (outcome: Outcome | null) => void>();
 
   constructor(scheduler: Scheduler, table: FlowEngine['activities'], now: () => Millis) {
@@ -55,7 +58,10 @@ export class HandlerActivities implements Activities {
     this.#running.get(`${room}/${key}/${fence}`)?.({ status: 'cancelled', detail: 'stopped before it finished' });
   }
 
-  /** The process has died. Code that is already running cannot be killed, so its signal is aborted and its result is dropped. */
+  /**
+   * Simulates the death of the process. Code that is already running cannot be killed, so its signal is aborted and its result is
+   * dropped.
+   */
   crash(): void {
     for (const end of this.#running.values()) end(null);
   }

@@ -1,4 +1,7 @@
-/** `skein simulate fleet.ts`: sends the same inputs with and without faults, and reports where the results differ. */
+/**
+ * Implements `skein simulate fleet.ts`: sends the same inputs to a simulated fleet with and without faults, and reports where the
+ * results differ.
+ */
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
 import { findAmbiguity, offerersOf } from '../../flow/core/plan.ts';
@@ -34,10 +37,10 @@ export interface Comparison {
 const SAMPLES = 200;
 const PAGE = 1_000;
 const STEP_MS = 3_600_000;
-/** Sleeps and signal deadlines up to this long are played out. */
+/** How far virtual time is advanced for open messages, so that sleeps and signal deadlines up to this long complete. */
 const HORIZON_MS = 31 * 86_400_000;
 
-/** Valid documents for the fleet's inputs and offers. Empty if their schemas give none. */
+/** Generates valid inputs from the schemas of the fleet's inputs and offers. Empty if none can be generated. */
 export function generateInputs({ agents, inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
   const random = seededRandom('fleet inputs');
   const offerers = offerersOf(agents.map(({ plan }) => plan));
@@ -56,7 +59,7 @@ export async function compareUnderFaults(
   inputs: readonly SimulatedInput[],
   { seed, seeds }: { readonly seed: number; readonly seeds: number },
 ): Promise<Comparison> {
-  // The number of ticks depends on how long a run takes, which faults change.
+  // Schedules are removed, because their number of ticks depends on how long a run takes, which faults change.
   const unscheduled: FleetDefinition = { ...definition, timetables: [] };
   const scenario = (app: SimulatedFleet): Promise<Ending> => play(app, inputs, definition.offers);
   const expected = (await simulateFleet(unscheduled, { seed, faults: false }, scenario))[0]!.value;
@@ -73,7 +76,7 @@ export async function compareUnderFaults(
   };
 }
 
-/** One input at a time, so that a correct fleet ends the same under any timing. Every approval is granted. */
+/** Sends one input at a time, so that a correct fleet ends in the same state under any timing. Every approval is granted. */
 async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offers: readonly Contract[]): Promise<Ending> {
   let approvals = 0;
   const results: string[] = [];
@@ -83,7 +86,7 @@ async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offe
       await app.approve((await app.approvals())[0]!.id);
       approvals += 1;
     }
-    // As they arrive, because results expire.
+    // Collect results as they arrive, because they expire.
     for (const [id, label] of unanswered) {
       if (await app.isPending(id)) continue;
       unanswered.delete(id);

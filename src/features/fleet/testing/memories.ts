@@ -1,4 +1,7 @@
-/** A fleet's memory for simulations. It survives crashes, and ranks by the number of shared words instead of the real index. */
+/**
+ * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
+ * by the number of shared words instead of using the real index.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../recall.ts';
 import { isUserScope, userScope } from '../../memory/core/access.ts';

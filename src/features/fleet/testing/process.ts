@@ -13,7 +13,7 @@ import type { FlowPort } from '../../flow/port.ts';
 import { HandlerActivities } from './activities.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** What outlives a crash. */
+/** The simulated machine: the state that survives a crash of the process. */
 export interface Machine {
   readonly scheduler: Scheduler;
   readonly random: Random;
@@ -32,9 +32,9 @@ export interface Machine {
 }
 
 const OFFER_AGAIN_MS = 100;
-const KEYS_MAX = 4_096; // the cache of idempotency keys, which every restart allocates again
+const KEYS_MAX = 4_096; // a small cache of idempotency keys, because every restart allocates it again
 
-/** What the calls of a process that has died reject with. */
+/** The error with which calls reject when the simulated process is killed. */
 export const CRASHED: Error = new SkeinError('crashed', 'the simulated process was killed');
 
 export class SimulatedProcess {
@@ -123,7 +123,7 @@ export class SimulatedProcess {
     return this.#request((resolve, reject) => this.#host.open((error) => (error === null ? resolve() : reject(error))));
   }
 
-  /** As `kill -9`: what is not durable is lost, and nothing of this process reaches the machine any more. */
+  /** Kills the process like `kill -9`: what is not durable is lost, and none of its callbacks run any more. */
   kill(): void {
     this.#isAlive = false;
     this.#machine.scheduler.requests -= this.#requests;
@@ -156,7 +156,10 @@ export class SimulatedProcess {
     });
   }
 
-  /** A request of a dead process never settles. */
+  /**
+   * Counts a request to the host as pending, so that the scheduler keeps running events. A request of a dead process never
+   * settles.
+   */
   #request<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     if (!this.#isAlive) return new Promise(() => {});
     const count = this.#whileAlive((by: number): void => {

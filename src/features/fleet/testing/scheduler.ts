@@ -6,15 +6,18 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Timeline } from '../../../runtime/simulation/index.ts';
 
-/** After this much real time without progress a handler counts as hung, and virtual time moves on to its timeout. */
+/** After this much real time without progress, a handler counts as hung and virtual time advances to its timeout. */
 const PATIENCE_MS = 5_000;
-/** For one awaited call. A schedule keeps a fleet busy for ever, so an empty timeline cannot be the only sign of a deadlock. */
+/**
+ * The most events for one awaited call. A cron schedule keeps a fleet busy forever, so an empty timeline cannot be the only sign
+ * of a deadlock.
+ */
 const EVENTS_MAX = 1_000_000;
-const IDLE_MS = 15_000; // longer than the longest pause between retries
+const IDLE_MS = 15_000; // `idle()` resolves if nothing is due within this time, which exceeds the longest retry delay
 
 interface Waiter {
   readonly what: string;
-  /** Resolved when nothing is due soon; otherwise that is a deadlock. */
+  /** Called when nothing is due soon. If it is null, running out of events is a deadlock. */
   readonly onIdle: (() => void) | null;
   readonly reject: (error: Error) => void;
   events: number;
@@ -22,9 +25,9 @@ interface Waiter {
 
 export class Scheduler {
   readonly timeline: Timeline = new Timeline();
-  /** Handlers that have started and not ended. */
+  /** The number of handlers that have started and not ended. */
   running = 0;
-  /** Requests to the host that need events to be answered. */
+  /** The number of pending requests to the host, which are answered only as events run. */
   requests = 0;
   /** Called between two events. */
   onEvent: () => void = () => {};
@@ -38,7 +41,7 @@ export class Scheduler {
     this.#wake?.();
   }
 
-  /** Lets time pass until `work` settles. */
+  /** Advances virtual time until `work` settles. */
   drive<T>(what: string, work: Promise<T>): Promise<T> {
     return this.#wait(what, null, work);
   }

@@ -78,7 +78,7 @@ function handleOf(world: World): SimulatedFleet {
     );
   let keys = 0;
   const newKey = (): string => `simulated/${(keys += 1)}`;
-  /** A repeated call needs a key. A contract with an idempotency field has its own. */
+  /** Adds an idempotency key, since the simulation may repeat the call. A contract with an idempotency field needs none. */
   const keyFor = (contract: Contract, how: string | SendOptions | undefined): SendOptions => {
     const { key, trace, options } = acceptSendOptions(how, false);
     const needsKey = contract?.idempotency === 'id' && options?.name === undefined;

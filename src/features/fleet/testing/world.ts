@@ -1,4 +1,7 @@
-/** One simulated run of a fleet: its machine, its successive processes, and the faults that the seed draws. */
+/**
+ * One simulated run of a fleet: its machine, the processes that succeed each other after crashes, and the faults that the seed
+ * determines.
+ */
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +29,7 @@ import type { SimulateOptions } from './types.ts';
 import type { HandlerMesh } from '../mesh/handler-methods.ts';
 
 const CRASHES_MAX = 3;
-/** A seed draws one of each, because a fixed rate finds some bugs much more slowly than a varying one. */
+/** Each seed picks one crash chance and one delay, because a fixed rate finds some bugs much more slowly than a varying one. */
 const CRASH_CHANCES = [0.005, 0.02, 0.05];
 const DELAYS_MS = [0, 5, 200];
 const DUPLICATE_CHANCE = 0.2;
@@ -78,7 +81,7 @@ export class World {
     this.#duplicateChance = duplicates ? DUPLICATE_CHANCE : 0;
     const delayMsMax = delays ? this.#pick(DELAYS_MS) : 0;
     const crashChance = this.#pick(CRASH_CHANCES);
-    // Policies read the operator's key and large payloads from files, so those two are real.
+    // Policies read the operator's key and large payloads from files, so those use a real temporary directory.
     const home = mkdtempSync(join(tmpdir(), 'skein-simulation-'));
     const host = basename(address);
     this.#machine = {
@@ -115,7 +118,7 @@ export class World {
     return this.#machine.oscillator.now();
   }
 
-  /** Rejects if the host fails for good. */
+  /** Rejects if the host fails permanently. */
   get failure(): Promise<never> {
     return this.#failure.promise;
   }
@@ -132,7 +135,7 @@ export class World {
     }
   }
 
-  /** As `attempt`, but sometimes twice, like a sender that missed the acknowledgement. */
+  /** Like `attempt`, but sometimes calls twice, as a sender would that missed the acknowledgement. */
   async deliver<T>(call: (process: SimulatedProcess) => Promise<T>): Promise<T> {
     const first = this.attempt(call);
     if (!this.#faults.chance(this.#duplicateChance)) return first;
@@ -147,7 +150,7 @@ export class World {
     this.#process = null;
     const waiting = this.#opened;
     this.#opened = Promise.withResolvers();
-    waiting.resolve(this.#opened.promise); // for callers that wait for a process that never finished opening
+    waiting.resolve(this.#opened.promise); // redirects callers that were waiting for a process that never finished opening
     process.kill();
     this.#machine.scheduler.timeline.after(1 + this.#faults.below(1 + 5 * this.#machine.delayMsMax), () => this.#start());
     void process.engine.release();
@@ -170,7 +173,7 @@ export class World {
       role,
     );
     await this.attempt(async ({ commands }) => {
-      if (!this.approvals().some((one) => one.id === id)) return; // it became durable just before a crash
+      if (!this.approvals().some((one) => one.id === id)) return; // the decision became durable just before a crash
       const answer = await commands['approval']!({ verb: 'approval', decision: { ...signed } });
       if (!answer.ok) throw new SkeinError('invalid-decision', answer.detail);
     });
@@ -197,7 +200,8 @@ export class World {
   #tick(process: SimulatedProcess, timetable: Timetable): void {
     if (process !== this.#process) return;
     const { now } = this;
-    process.engine.client.send(ClockReport, { schedule: timetable.name, now }).catch(() => {}); // the next report covers it
+    // The next report covers a failed one.
+    process.engine.client.send(ClockReport, { schedule: timetable.name, now }).catch(() => {});
     const next = timetable.next(now);
     if (next !== null) this.scheduler.timeline.after(next - now, () => this.#tick(process, timetable));
   }
@@ -219,7 +223,7 @@ export class World {
 
 const NO_FAULTS = { crashes: 0, duplicates: false, delays: false, storageErrors: 0 };
 
-/** Asynchronous file operations would finish in an order that the seed does not decide. */
+/** A blob store with synchronous I/O. Asynchronous file operations would finish in an order that does not depend on the seed. */
 function synchronousBlobs(directory: string): Blobs {
   return {
     async put(content) {

@@ -1,16 +1,16 @@
 /**
- * Finds the messages that a stream deleted before a source read them. The server moves a consumer past those without a trace, so the
- * fleet stores its own position.
+ * Detects messages that a NATS JetStream stream deleted before a fleet's source read them. The server silently moves a consumer
+ * past those, so the fleet stores its own position to compare with.
  */
 import type { StreamAPI } from '@nats-io/jetstream';
 import type { Positions, ReportGap } from './types.ts';
 
-const LISTED_MAX = 100_000; // the server lists all deleted sequences in one response
+const LISTED_MAX = 100_000; // the most deleted sequences to fetch, because the server lists them all in one response
 
 interface GapWatch {
-  /** Call it with the sequences of a batch, before they are acknowledged. */
+  /** Checks for a gap before a batch. Call it with the batch's sequences, before they are acknowledged. */
   pass(sequences: readonly number[]): Promise<void>;
-  /** Finds a gap that no message follows. */
+  /** Checks for a gap at the end of the stream. Call it when there is no message to read. */
   idle(): Promise<void>;
 }
 
@@ -30,7 +30,8 @@ export async function watchGaps(
   const reportSkipped = async (read: ReadonlySet<number>, until: number): Promise<void> => {
     const { config, state } = await streams.info(stream);
     const isShared = config.subjects?.join(' ') !== subject;
-    if (isShared && config.retention !== 'limits') return; // other consumers delete messages by acknowledging them
+    // In such a stream, other consumers delete messages by acknowledging them.
+    if (isShared && config.retention !== 'limits') return;
     const end = isShared ? Math.min(until, state.first_seq - 1) : until;
     const holes = isShared && config.max_msgs_per_subject <= 0 ? (state.num_deleted ?? 0) : 0;
     if (holes > 0 && holes <= LISTED_MAX && (holes !== listed.length || listed[0]! < state.first_seq))

@@ -1,4 +1,7 @@
-/** Reads and writes subjects of NATS JetStream. */
+/**
+ * The NATS JetStream adapter for a fleet's sources and sinks: reads a subject with a durable consumer, and publishes outputs to
+ * one.
+ */
 import type { JsMsg } from '@nats-io/jetstream';
 import { NatsClient } from '../../../runtime/nats/index.ts';
 import { watchGaps } from './jetstream-gaps.ts';
@@ -22,7 +25,8 @@ export async function readJetStream(
   const consumer = await client.records.consumers.get(stream, name);
   const { ack_floor: floor, delivered, num_ack_pending: pending } = await consumer.info();
   const gaps = await watchGaps(client.streams.streams, { stream, subject, floor: floor.stream_seq }, reportGap, positions);
-  // The server repeats unacknowledged messages only after a timeout, when later ones would have overtaken them.
+  // First read the messages that an earlier session left unacknowledged. The server redelivers them only after a timeout, when
+  // later ones would have overtaken them.
   for (let seq = pending > 0 ? floor.stream_seq + 1 : Infinity; seq <= delivered.stream_seq;) {
     const query = { seq, next_by_subj: subject };
     const stored = await client.streams.streams.getMessage(stream, query);
@@ -43,7 +47,8 @@ export async function readJetStream(
       continue;
     }
     last += batch.length;
-    if (batch.at(-1)!.info.deliverySequence !== last) return; // a delivery was missed, which the next session reads first
+    // A delivery was missed; end this session, and the next one reads it first.
+    if (batch.at(-1)!.info.deliverySequence !== last) return;
     await deliver(batch.map((one) => toRecord(one, Number(one.timestampNanos / 1_000_000n))));
     await gaps.pass(batch.map(({ seq }) => seq));
     for (const one of batch) one.ack();
@@ -69,7 +74,10 @@ async function connect({ nats, subject }: JetStreamTopic, session: Session): Pro
   return { client, stream: await client.streams.streams.find(subject) };
 }
 
-/** The client waits for ever for a pull request that the server has lost. Returns the function that ends the watch. */
+/**
+ * Fails the session after `STALL_MS`, because the client waits forever for a pull request that the server has lost. Returns a
+ * function that cancels the timer.
+ */
 function failIfStalled(session: Session): () => void {
   const timer = setTimeout(() => session.fail(new Error('JetStream does not answer')), STALL_MS).unref();
   return () => clearTimeout(timer);

@@ -1,4 +1,4 @@
-/** Reads and writes Kafka topics. */
+/** The Kafka adapter for a fleet's sources and sinks: reads a topic in a consumer group, and publishes outputs to one. */
 import type * as Kafka from '@platformatic/kafka';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Deliver, KafkaTopic, Publish, ReportGap, Session, TopicRecord } from './types.ts';
@@ -32,7 +32,7 @@ export async function readKafka(source: KafkaTopic, session: Session, deliver: D
   stream = await consumer.consume({
     topics: [source.topic],
     mode: 'committed',
-    fallbackMode: 'fail', // the next session reports the gap
+    fallbackMode: 'fail', // a deleted offset fails this session, and the next one reports the gap
     autocommit: false,
     isolationLevel: READ_COMMITTED,
     maxBytes: FETCH_BYTES_MAX,
@@ -42,7 +42,8 @@ export async function readKafka(source: KafkaTopic, session: Session, deliver: D
   let batch: Kafka.Message[] = [];
   for await (const message of stream) {
     if (batch.push(message) < BATCH_MAX && stream.readableLength > 0) continue;
-    // The fetch position is past the marker that ends a transaction, whose deletion would look like a gap.
+    // Commit the fetch position if possible. It is past the marker that ends a transaction, whose later deletion would otherwise
+    // look like a gap.
     const fetched = stream.readableLength === 0 && !stream.destroyed ? stream.offsetsToFetch : null;
     const offsets = [...new Map(batch.map((one) => [one.partition, one])).values()].map(({ topic, partition, offset }) => {
       const next = fetched?.get(`${topic}:${partition}`) ?? offset;
@@ -76,7 +77,10 @@ export async function kafkaPublisher(sink: KafkaTopic, session: Session): Promis
   };
 }
 
-/** Moves each partition without a valid offset to its earliest record. An idle one needs an offset too, to show a later gap. */
+/**
+ * Moves each partition without a valid offset to its earliest record, and reports any gap. An idle partition needs an offset too,
+ * so that a later gap can be detected.
+ */
 async function commitValidOffsets(consumer: Kafka.Consumer, topic: string, reportGap: ReportGap): Promise<void> {
   const list = async (timestamp: bigint): Promise<bigint[]> =>
     (await consumer.listOffsets({ topics: [topic], timestamp, isolationLevel: READ_UNCOMMITTED })).get(topic)!;
@@ -96,7 +100,7 @@ async function commitValidOffsets(consumer: Kafka.Consumer, topic: string, repor
   if (offsets.length > 0) await consumer.commit({ offsets });
 }
 
-/** Few retries, so that an outage is reported. */
+/** The client's options. It retries only a few times, so that an outage is reported. */
 function clientOptions({ kafka: { brokers, ...security } }: KafkaTopic, clientId: string): Kafka.BaseOptions {
   return {
     ...(security as Pick<Kafka.BaseOptions, 'tls' | 'sasl'>),
@@ -110,7 +114,8 @@ function clientOptions({ kafka: { brokers, ...security } }: KafkaTopic, clientId
 function toRecord({ partition, offset, timestamp, value, headers }: Kafka.Message): TopicRecord {
   const header = (name: string): string | undefined => [...headers].find(([key]) => String(key) === name)?.[1]?.toString();
   return {
-    id: header('skein-id') || `${partition}/${offset}/${timestamp}`, // a recreated topic repeats its offsets
+    // Includes the time, because a recreated topic repeats its offsets.
+    id: header('skein-id') || `${partition}/${offset}/${timestamp}`,
     position: `partition ${partition}, offset ${offset}`,
     value: value ?? new Uint8Array(),
     traceparent: header('traceparent'),

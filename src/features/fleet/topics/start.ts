@@ -1,4 +1,7 @@
-/** Keeps a fleet's sources and sinks connected, and reports their outages. In a cluster, the holder of the first partition runs them. */
+/**
+ * Runs a fleet's sources and sinks (Kafka topics, NATS subjects and other fleets), reconnects them after failures, and reports
+ * their outages. In a cluster, only the node that owns the first partition runs them.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
 import { NatsClient } from '../../../runtime/nats/index.ts';
@@ -21,7 +24,7 @@ interface Connector {
   problem?: string | undefined;
 }
 
-/** They run until the fleet stops. Returns the fleet's readiness with their problems added. */
+/** Starts the sources and sinks, which run until the fleet stops. Returns a `readiness` method that includes their problems. */
 export async function startTopics(context: BackendContext, fleet: StartedFleet): Promise<Pick<RunningFleet, 'readiness'>> {
   const { name, sources, sinks } = context.definition;
   if ([...sources, ...sinks].some((one) => 'kafka' in one)) await loadKafka();
@@ -108,7 +111,10 @@ function report(context: BackendContext, level: 'info' | 'warn', detail: string)
   else if (level === 'warn') process.emitWarning(detail, 'SkeinWarning');
 }
 
-/** The Kafka client wraps the cause in a list of its attempts, and in errors that name only the broker. */
+/**
+ * Describes an error with its root cause. The Kafka client wraps that in a list of attempts, and in errors that name only the
+ * broker.
+ */
 function describeError(error: unknown): string {
   if (error instanceof AggregateError && error.errors.length > 0) return describeError(error.errors.at(-1));
   const [message, cause] = [

@@ -1,4 +1,7 @@
-/** Moves records into and out of a fleet. A position is stored only after the other side has made the records durable. */
+/**
+ * Moves records from a source into a fleet, and from the fleet's output log to a sink. The read position is stored only after the
+ * receiving side has made the records durable, so delivery is at least once.
+ */
 import { isUtf8 } from 'node:buffer';
 import { InvalidDataError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
 import type { FlowOutput } from '../../flow/index.ts';
@@ -63,7 +66,8 @@ export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
 }
 
 function deliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
-  // Neither erasure nor field encryption can find a field in a record that does not match its contract.
+  // An invalid record's text is kept only if the fleet has no user or encrypted fields. Neither erasure nor field encryption can
+  // find a field in a record that does not match its contract.
   const mayKeep = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
   const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
     const [key, text] = [`${name}/${id}`, isUtf8(value) ? new TextDecoder().decode(value) : ''];
@@ -94,7 +98,7 @@ function deliverer({ contract }: Source, { name, label, definition, fleet, unhal
   };
 }
 
-/** A gap becomes a dead letter, like a record of which no copy was kept. */
+/** Reports lost records as a dead letter, like an invalid record whose text was not kept. */
 function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn }: Transfer): ReportGap {
   return async (what) => {
     const problem = `${label} has a gap: ${what}`;
@@ -116,7 +120,7 @@ function positionsOf({ name, fleet }: Transfer): Positions {
   };
 }
 
-/** Hands over each page of the contract's outputs before the cursor moves past it. */
+/** Consumes an output log, and passes each page of the contract's outputs to `receive` before the cursor moves past it. */
 function readPages(
   log: OutputLog,
   { contract }: Source,

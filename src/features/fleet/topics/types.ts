@@ -42,7 +42,7 @@ export type Source = Sink | FleetTopic;
 export interface TopicRecord {
   /** The same for every delivery of the record. */
   readonly id: string;
-  /** Where an operator finds it. */
+  /** Where an operator can find the record, such as its partition and offset. */
   readonly position: string;
   readonly value: Uint8Array;
   readonly traceparent: string | undefined;

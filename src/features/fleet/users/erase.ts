@@ -1,4 +1,8 @@
-/** Erases or exports a user across everything that holds a fleet's data. One holder that fails does not stop the others. */
+/**
+ * Coordinates the erasure or export of one user's data across a fleet. A holder is a partition or a node that stores some of it;
+ * one that fails does not stop the others. The subject is the user's hash with the ids of their messages and states. An erasure
+ * first stops the user's open messages, then erases, and then records its outcome.
+ */
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../../core/contracts/index.ts';
@@ -32,7 +36,7 @@ const OF_DATABASE =
   "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
 
 export interface EraseOptions {
-  /** For the ledger. */
+  /** Who requested the erasure, for the ledger. */
   readonly by: string;
   /** False if no host is running that could stop open messages. */
   readonly isRunning: boolean;
@@ -93,7 +97,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
 export async function repeatErasures(holders: Holders, erasures: readonly ErasureNote[], isRunning: boolean): Promise<string[]> {
   const unreached: string[] = [];
   const complete = await completeErasures(holders.partitions);
-  // Repeating one that a later one has made good would erase what the user has done since.
+  // Skip an erasure if a later one of the same user is complete. Repeating it would erase what the user has done since.
   const latest = new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
   for (const erasure of erasures.toSorted((a, b) => b.at - a.at)) {
     if (erasure.at <= (latest.get(erasure.user) ?? 0)) continue;
@@ -103,14 +107,20 @@ export async function repeatErasures(holders: Holders, erasures: readonly Erasur
   return unreached;
 }
 
-/** Those that every partition has completed, except partitions that were added since and so know none that is older. */
+/**
+ * The erasures that every partition has completed. A partition that was added later, and so has no record that old, does not
+ * count.
+ */
 export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
   const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
   const known = others.map((notes) => ({ times: new Set(notes.map(({ at }) => at)), since: notes[0]?.at ?? Infinity }));
   return first.filter(({ at }) => known.every(({ times, since }) => times.has(at) || at < since));
 }
 
-/** A message may be between two partitions during one round, so it takes two in a row that find nothing. */
+/**
+ * Cancels the user's open messages, and returns those that did not stop in time. A message may be in transit between partitions
+ * during one round, so two consecutive rounds must find nothing.
+ */
 async function stopWork(
   asking: Asking,
   partitions: Holders['partitions'],
@@ -131,7 +141,7 @@ async function stopWork(
       const message = [...new Set([...subject.message, ...letters])].filter((id) => !open.has(id));
       return { subject: { ...subject, message, state: [] }, open: [...open] };
     }
-    // A user who keeps sending must not hold up the erasure of what came before.
+    // A user who keeps sending must not delay the erasure of their earlier data forever.
     if (isQuiet && performance.now() >= until + STOP_MS) return { subject, open: [] };
     quiet = isQuiet ? subject.message.length : -1;
     if (open.size > 0) await sleep(POLL_MS);
@@ -190,7 +200,7 @@ function distinct<T extends { readonly id: string }>(all: readonly T[]): T[] {
   return [...new Map(all.map((one) => [one.id, one])).values()];
 }
 
-/** Asks several holders, and leaves out those that have failed before. */
+/** Sends a task to several holders and records their failures. A holder that has failed once is skipped afterwards. */
 class Asking {
   readonly #failures = new Map<object, string>();
 

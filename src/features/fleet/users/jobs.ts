@@ -1,4 +1,7 @@
-/** Work that outlasts one exchange, with an answer that may not fit into one. A repeated request joins the job and gets the next slice. */
+/**
+ * Runs a long request, such as exporting a user, whose answer may be too large for one response. The caller repeats the request
+ * with the same job id to wait for the job and fetch its JSON answer slice by slice.
+ */
 import { randomUUID } from 'node:crypto';
 import { SkeinError } from '../../../core/kernel/index.ts';
 
@@ -35,7 +38,7 @@ export class Jobs {
   }
 }
 
-/** The caller's side. */
+/** The caller's side: fetches all slices of a new job, and parses the answer. */
 export async function runJob<T>(ask: (request: JobRequest) => Promise<unknown>): Promise<T> {
   for (let [job, text] = [randomUUID(), '']; ;) {
     const slice = (await ask({ job, from: text.length })) as Slice; // oxlint-disable-line no-await-in-loop -- slice by slice

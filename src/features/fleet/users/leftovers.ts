@@ -1,4 +1,7 @@
-/** Removes the copies of payloads that killed commands have left: large requests, and unfinished backups, restores and exports. */
+/**
+ * As part of an erasure, removes the copies of payloads that killed commands have left behind: large requests, and unfinished
+ * backups, restores and exports.
+ */
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -9,7 +12,7 @@ import { REQUEST_FOLDER } from '../names.ts';
 
 const REQUEST_AGE_MS_MAX = 600_000;
 
-/** Returns what has to stay, because a command may still need it. */
+/** Returns a description of each copy that has to stay, because a command may still need it. */
 export function removeLeftovers(home: string): string[] {
   removeAbandonedFiles(tmpdir());
   for (const host of namesIn(join(home, 'hosts'))) removeRequests(join(home, 'hosts', host, REQUEST_FOLDER));
@@ -18,7 +21,7 @@ export function removeLeftovers(home: string): string[] {
 
 function removeRequests(folder: string): void {
   removeAbandonedFiles(folder);
-  // Earlier releases did not name the process.
+  // Earlier releases did not put the process id in the file name, so their files are removed by age.
   for (const path of namesIn(folder).map((name) => join(folder, name)))
     if ((statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < Date.now() - REQUEST_AGE_MS_MAX)
       rmSync(path, { force: true });
@@ -35,7 +38,10 @@ function removeBackups(home: string): string[] {
   });
 }
 
-/** One that has its mark may have committed, and is then the next state directory. */
+/**
+ * Removes an abandoned restore. One with a `restoring` marker file is kept: it may have committed, and is then the next state
+ * directory.
+ */
 function removeRestore(path: string): string[] {
   if (!existsSync(join(path, 'restoring.db'))) return [];
   const lock = lockFile(join(path, 'restoring.db'), 0);

@@ -17,7 +17,7 @@ export type UserRequest = JobRequest & {
   readonly person?: string | undefined;
 };
 
-/** `by` is the person for the ledger. */
+/** The methods as a server offers them. `by` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
 
 export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
@@ -49,7 +49,7 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
   };
 }
 
-/** Carries out a task in a partition that is open in this process. */
+/** Carries out a step of an erasure or export in a partition that is open in this process. */
 export async function askOpenPartition(host: OpenHost, task: PartitionTask): Promise<unknown> {
   const { performTask } = await import('./partition-eraser.ts');
   const dropLetter = (key: string): Promise<unknown> =>
@@ -74,7 +74,10 @@ export function userFields({ agents }: Pick<FleetDefinition, 'agents'>): Record<
   );
 }
 
-/** Finishes what the list of erasures in `directory` has and the partitions lack. It never rejects. */
+/**
+ * Completes the erasures that are listed in `directory` but that the partitions have not finished, as after a crash or a restore.
+ * It never rejects.
+ */
 export async function finishErasures(
   directory: string,
   holders: () => Promise<Holders>,

@@ -1,4 +1,7 @@
-/** A user's data in a state directory, apart from the partitions: the memory, the policy log, and the list of erasures. */
+/**
+ * Erases and exports the data of a user that a state directory has outside the fleet's partitions: the memory and the log of
+ * policy decisions. It also keeps the directory's list of erasures. A user is identified by a hash of their id.
+ */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { memory } from '../../../core/contracts/index.ts';
@@ -11,13 +14,16 @@ import type { ShardPlace } from './shard-copies.ts';
 import type { ErasureNote, NodeTask, Subject } from './types.ts';
 import { removeLeftovers } from './leftovers.ts';
 
-/** Beside the fleet's store. It outlives a restore, which then repeats what it lists. */
+/**
+ * The list of erasures, beside the fleet's store. It survives a restore, so that the erasures can be repeated on the restored
+ * data.
+ */
 export const ERASURES_FILE = 'erasures.jsonl';
-const ANSWERS_MAX = 256; // each key keeps its whole line in memory
+const ANSWERS_MAX = 256; // a small cache, because each key is a substring that keeps its whole line in memory
 
 /** A fleet's memory, or that of a region. */
 export interface UserMemory {
-  /** Null if it was never used. What is being learned is stored by then. */
+  /** Waits for learns in progress, and returns the memory, or null if it was never used. */
   settled(): Promise<Memory | null>;
   /** Deletes the user's requests of `ctx.learn` that are not stored yet. */
   discardPending(user: string): Promise<void>;
@@ -43,7 +49,7 @@ export async function performNodeTask(node: NodeData, task: NodeTask): Promise<u
   return found;
 }
 
-/** A line that a crash has cut short is left out: its erasure had not begun. */
+/** Reads the list. A line that a crash has truncated is skipped, since its erasure had not begun. */
 export function readErasures(directory: string): ErasureNote[] {
   const path = join(directory, ERASURES_FILE);
   const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
@@ -71,7 +77,8 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   );
   return {
     memories: erasures.flat().flatMap(({ erased }) => erased),
-    // A pending request that is left belongs to another user, whatever its text.
+    // Pending requests are not reported. The user's own are deleted, so any that remain belong to another user, whatever their
+    // text.
     unreached: erasures
       .flat()
       .flatMap(({ kept, sameText }) => [
@@ -84,7 +91,10 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   };
 }
 
-/** The log is a sample for shadow tests, so it loses every decision that has the id of the user, or of a message, as any value. */
+/**
+ * Returns a test for the lines of the decision log to delete. The log is only a sample for testing new policies, so any line that
+ * has the id of the user or of one of their messages as a value is deleted.
+ */
 function decisionTest({ user, message, cause }: Subject): (line: string) => boolean {
   const mentions = mentionTest(new Set([...message, ...cause]));
   const answers = new Map<string, boolean>();
@@ -99,11 +109,11 @@ function decisionTest({ user, message, cause }: Subject): (line: string) => bool
   return (line) => {
     try {
       if (mentions(Buffer.from(line))) return true;
-      // A decision about another user's message names that user. Only the others need the slow search.
+      // If the line has a `user` field, that decides. Otherwise every value has to be hashed and compared, which is slow.
       const named = /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
       return (named === undefined ? (line.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g) ?? []) : [named]).some(isUser);
     } catch {
-      return true; // a crash has cut it short
+      return true; // a line that a crash has truncated is deleted
     }
   };
 }
