@@ -1,4 +1,7 @@
-/** What a fleet and its clients exchange over the fleet's command socket, under the verb `fleet`. */
+/**
+ * The requests and answers that a fleet and its clients exchange over the fleet's command socket, under the control command
+ * `fleet`, and the encoding of errors.
+ */
 import {
   CancelledError,
   ClosedError,
@@ -24,7 +27,7 @@ export type { SignalState } from '../flow/core/steps.ts';
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;
 
-/** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
+/** Every request is safe to repeat. Where the caller gives no idempotency key, `token` identifies a repeat. */
 export type FleetRequest =
   | AccessRequest
   | UserRequest
@@ -38,7 +41,7 @@ export type FleetRequest =
   | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
   | ({
       readonly op: 'signal';
-      /** `data` is the result of `encodeValue`. */
+      /** Set if `data` is the result of `encodeValue`. */
       readonly isEncoded?: true;
       readonly id: string;
       readonly name: string;
@@ -54,13 +57,16 @@ export interface SendRequest extends SendOptions {
   readonly type: string;
   readonly data: unknown;
   readonly token: string;
-  /** The idempotency key in place of `token`, if the message has no other. */
+  /** The idempotency key to use instead of `token`, if the message has no other. */
   readonly defaultKey?: string | undefined;
-  /** From a client that may queue: it has an `id`, perhaps beside a `key`, and comes after the messages that are queued. */
+  /**
+   * Set by a client with `queueWhenDown`. The message then has an `id`, and perhaps a `key` too, and is submitted after the
+   * messages that were queued while the fleet was down.
+   */
   readonly afterBacklog?: true;
 }
 
-/** `pending`: the request takes longer than one exchange may; repeat it. */
+/** `pending` means that the request is still running, and the client should repeat it. */
 export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };
 
 /** The answer to `describe`. The lists hold contract types. */

@@ -1,6 +1,6 @@
 /**
- * The HTTP layer below every client, also below the SDKs. It alone holds the token, and it owns timeouts, redirects, rate limits and
- * the classification of failures. It never retries.
+ * The HTTP layer below the clients for GitHub, Gitea and Linear, including their SDKs. Only this layer has the token. It handles
+ * timeouts, redirects and rate limits, and classifies failures as `ForgeError`s. It never retries.
  */
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../core/kernel/index.ts';
@@ -9,23 +9,28 @@ import { ForgeError } from './errors.ts';
 const TIMEOUT_MS = 60_000;
 const REDIRECTS_MAX = 5;
 const HOUR_MS = 3_600_000;
-/** GitHub asks for at least a minute, and then exponentially more, when a response names no time. */
+/**
+ * The first pause after a rate limit response that names no time. GitHub asks for at least a minute, and then exponentially more.
+ */
 const PAUSE_MS = 60_000;
 const HOURLY_SHARE_MAX = 0.08;
 const LOG_CHARACTERS_MAX = 6000;
 const PAGES_MAX = 2000;
 const GONE = [404, 410];
-/** Infixes of the `x-ratelimit-*` headers, each with the remainder that means exhaustion. A Linear query costs up to 10,000 points. */
+/**
+ * The infixes of the `x-ratelimit-*` headers, each with the remaining amount that counts as exhausted. A Linear query costs up to
+ * 10,000 points.
+ */
 const QUOTAS = { '': 0, 'requests-': 0, 'endpoint-requests-': 0, 'complexity-': 10_000 };
 
-/** A token, or the file that holds it, with the variable that named it. */
+/** A token, or the file that contains it, with the environment variable that it came from. */
 type TokenSource = { readonly variable: string } & ({ readonly file: string } | { readonly value: string });
 
 export interface Reply {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
-  /** Null if the body is empty. */
+  /** The parsed body, or null if the body is empty. */
   readonly json: unknown;
 }
 
@@ -39,7 +44,7 @@ export class Connection {
   #pausedUntil = 0;
   #pauses = 0;
 
-  /** `name` stands for the service in errors. */
+  /** `name` identifies the service in error messages. */
   constructor(name: string, source: TokenSource, authorization: (token: string) => string) {
     this.#name = name;
     this.#source = source;
@@ -52,32 +57,37 @@ export class Connection {
     try {
       token = ('file' in source ? readFileSync(source.file, 'utf8') : source.value).trim();
     } catch (cause) {
-      // Without the path, which may be a token that was put into the wrong variable.
+      // The message omits the path, which may be a token that was put into the wrong variable.
       throw new ForgeError('token', `cannot read the file in ${source.variable} (${(cause as { code: string }).code})`);
     }
     if (/^[!-~]+$/.test(token)) return token;
     throw new ForgeError('token', `${source.variable} does not give a token: expected one word of ASCII characters`);
   }
 
-  /** Resolves with a success or a refusal of the service. Rejects for a rate limit, a bad token and an outage. */
+  /**
+   * Sends a request. Resolves with a successful response or a 4xx rejection. Rejects for a rate limit, a bad token or an outage.
+   */
   send(url: string, init: RequestInit = {}): Promise<Reply> {
     return this.#exchange(url, init, false);
   }
 
-  /** `send` for an SDK. */
+  /** `send` in the form of `fetch`, for an SDK. */
   readonly fetch = async (url: string, init: RequestInit): Promise<Response> => {
     const { status, headers, text } = await this.send(url, init);
     if (text === '') throw this.error('unavailable', `sent an empty response (${status})`);
     return new Response(text, { status, headers: { ...Object.fromEntries(headers), 'content-type': 'application/json' } });
   };
 
-  /** The end of a log, or null if it is gone or the token may not read it. Follows a redirect to a storage host, without the token. */
+  /**
+   * Downloads the tail of a CI log. Returns null if it is gone or the token may not read it. It follows a redirect to a storage
+   * host, without the token.
+   */
   async downloadLog(url: string): Promise<string | null> {
     const { status, text } = await this.#exchange(url, {}, true);
     return status < 400 ? text : null;
   }
 
-  /** The JSON of a web route, which does not get the token. Null if the server does not show it to the public. */
+  /** Reads JSON from a web route, without the token. Returns null if the server does not show it to the public. */
   async readPublic(url: string): Promise<unknown> {
     try {
       const response = await fetch(url, { redirect: 'manual', signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -93,13 +103,16 @@ export class Connection {
     return this.error('refused', `refused ${what} (${status}): ${describeBody(json)}`);
   }
 
-  /** `what` continues the name of the service, and may quote it. */
+  /**
+   * Creates an error whose message is the service's name followed by `what`. `what` may quote a response, so the token is
+   * redacted from it.
+   */
   error(code: ForgeError['code'], what: string, retryAfterMs?: number): ForgeError {
     const advice = code === 'token' ? `: put a valid token in ${this.#source.variable}` : '';
     return new ForgeError(code, `${this.#name} ${what.replaceAll(this.token(), '[token]')}${advice}`, retryAfterMs);
   }
 
-  /** Records which part of the hourly limit the latest poll of `list` cost. */
+  /** Records the fraction of the hourly rate limit that the latest poll of `list` cost. */
   recordPoll(list: string, hourlyShare: number): void {
     this.#hourlyShares.set(list, hourlyShare);
   }
@@ -178,7 +191,9 @@ export class Connection {
   }
 }
 
-/** Every item of a list. `readPage` gets the cursor that the page before returned; a null cursor ends the list. */
+/**
+ * Collects every item of a paged list. `readPage` gets the cursor that the previous page returned; a null cursor ends the list.
+ */
 export async function collectPages<Item, Cursor>(
   readPage: (cursor: Cursor | null) => Promise<readonly [items: readonly Item[], next: Cursor | null]>,
 ): Promise<Item[]> {
@@ -192,7 +207,7 @@ export async function collectPages<Item, Cursor>(
   throw new ForgeError('refused', `a list has more than ${PAGES_MAX} pages`);
 }
 
-/** `kind` joins the fields in which GitHub and Linear classify an error. */
+/** Extracts the errors from a GraphQL response. `kind` joins the fields in which GitHub and Linear classify an error. */
 export function graphqlErrors(json: unknown): { kind: string; message: string; path: string }[] {
   type Entry = { type?: string; message?: string; path?: string[]; extensions?: { code?: string; type?: string } } | null;
   const errors = (json as { errors?: unknown } | null | undefined)?.errors;
@@ -203,13 +218,13 @@ export function graphqlErrors(json: unknown): { kind: string; message: string; p
   }));
 }
 
-/** The service's own words in the body of a refusal. */
+/** The service's own error messages in a response body. */
 export function describeBody(json: unknown): string {
   const { message } = (json ?? {}) as { message?: string };
   return [message, ...graphqlErrors(json).map((error) => error.message)].filter(Boolean).join('; ') || 'no reason given';
 }
 
-/** A cut log starts with an ellipsis. */
+/** Keeps the tail of a log. A truncated log starts with an ellipsis. */
 function logEnd(text: string): string {
   return text.length <= LOG_CHARACTERS_MAX ? text : `…${text.slice(1 - LOG_CHARACTERS_MAX)}`.toWellFormed();
 }
@@ -228,7 +243,10 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** Times are compared with the server's clock, so a wrong local clock does not matter. */
+/**
+ * How long the response's headers ask the client to wait, if at all. Times are compared with the server's clock, so a wrong local
+ * clock does not matter.
+ */
 function requestedWaitMs(headers: Headers, serverTimeMs: number, isLimited: boolean): number | undefined {
   const retryAfter = headers.get('retry-after') ?? '';
   const waits = [/^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - serverTimeMs];

@@ -1,9 +1,12 @@
-/** The failure of a request to a forge or a tracker. */
+/** The error for a failed request to a forge (a service that hosts pull requests) or a ticket tracker. */
 
-/** `unavailable` and `rate-limit` pass by themselves. `token` needs a new token, and `refused` will fail again. */
+/** `unavailable` and `rate-limit` are temporary. `token` needs a new token, and a `refused` request will fail again. */
 export type ForgeErrorCode = 'unavailable' | 'rate-limit' | 'token' | 'refused';
 
-/** What a `Tracker` or `Forge` rejects with. Every error is retried, except one with the code `refused`. Its message has no token. */
+/**
+ * What a `Tracker` or `Forge` rejects with. Skein retries every error except one with the code `refused`. The message never
+ * contains the token.
+ */
 export class ForgeError extends Error {
   override readonly name = 'ForgeError';
   /** `unavailable`, `rate-limit`, `token` or `refused`. */

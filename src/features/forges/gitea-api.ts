@@ -1,4 +1,7 @@
-/** Requests to one repository through Gitea's REST API, and what its issues and pull requests have in common. */
+/**
+ * A client for one repository on Gitea's REST API, with the logic that its issues and pull requests share. It reports the authors
+ * and possible editors of each text, so that the caller can decide whether to trust it; the empty string is an unknown account.
+ */
 import { collectPages, type Connection, type Reply } from './connection.ts';
 import { commentKey } from './markers.ts';
 import type { Comment } from './types.ts';
@@ -39,7 +42,7 @@ export class GiteaApi {
     return `${this.#root}/repos/${this.repository}${path}`;
   }
 
-  /** Rejects for a refusal, unless its status is `expected`. */
+  /** Sends a request. Rejects for an error status, unless it is `expected`. */
   request(method: string, path: string, body?: object, expected: readonly number[] = []): Promise<Reply> {
     return this.#send(method, this.url(path), body, expected);
   }
@@ -52,7 +55,10 @@ export class GiteaApi {
     return this.#content(await this.request('POST', path, body)) as T;
   }
 
-  /** Null if it does not exist. Gitea also answers 404 when the token cannot see the repository, which is an error. */
+  /**
+   * Reads a resource, or returns null if it does not exist. Gitea also answers 404 when the token cannot see the repository, so a
+   * second request rules that out.
+   */
   async find<T>(path: string): Promise<T | null> {
     const reply = await this.request('GET', path, undefined, [404]);
     if (reply.status !== 404) return this.#content(reply) as T;
@@ -76,7 +82,7 @@ export class GiteaApi {
       if (reply.text === '' || !Array.isArray(items)) throw this.connection.error('unavailable', `sent no list for ${path}`);
       const total = Number(reply.headers.get('x-total-count'));
       const hasMore = options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
-      // Gitea puts null in place of an item that it fails to load.
+      // Gitea returns null in place of an item that it fails to load.
       return [items.filter((item) => item !== null), hasMore ? page + 1 : null];
     });
   }
@@ -89,7 +95,9 @@ export class GiteaApi {
     return this.#identity.account;
   }
 
-  /** The conversation of an issue or a pull request, with the key of each comment that is Skein's. This list has no pages. */
+  /**
+   * The comments of an issue or a pull request. Those that Skein wrote have the `key` from their marker. This list is not paged.
+   */
   async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
     const account = await this.account();
     const comments = await this.get<GiteaText[]>(`/issues/${number}/comments`);
@@ -100,7 +108,10 @@ export class GiteaApi {
     return (await this.comments(number)).filter(({ key }) => key === undefined);
   }
 
-  /** Only a web route has this, and it takes no token. Call it after reading the texts, so that no edit falls in between. */
+  /**
+   * Reads which texts of an issue were edited. Only a web route shows this, and it takes no token. Call it after reading the
+   * texts, so that no edit is missed.
+   */
   async edits(number: number): Promise<Edits> {
     const url = `${this.#server}/${this.repository}/issues/${number}/content-history/overview`;
     const overview = (await this.connection.readPublic(url)) as { editedHistoryCountMap?: object | null } | null;
@@ -108,7 +119,10 @@ export class GiteaApi {
     return counts === null ? null : new Set(Object.keys(counts).map(Number));
   }
 
-  /** Who may have edited a description. The API does not even show whether it was edited, so without `edits` every writer may have. */
+  /**
+   * The accounts that may have edited a description. The API does not show whether it was edited, so without `edits` this is
+   * every account with write access.
+   */
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];
     const [account, writers] = [await this.account(), await this.get<GiteaText['user'][]>('/assignees')];
@@ -138,7 +152,10 @@ export function authorOf({ user, original_author = '' }: Pick<GiteaText, 'user' 
   return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
 }
 
-/** Anyone with write access can edit a comment, and Gitea does not reveal who did. */
+/**
+ * Converts a comment. An edited one gets an unknown author too, because anyone with write access can edit it and Gitea does not
+ * reveal who did.
+ */
 export function toComment(text: GiteaText, edits: Edits): Comment {
   const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];
   return { id: `comment-${text.id}`, text: text.body, authors: [authorOf(text), ...editors], at: Date.parse(text.created_at) };

@@ -1,4 +1,4 @@
-/** Gitea's issues as tickets. */
+/** Implements `Tracker` for Gitea: the issues of a repository that have a given label are its tickets. */
 import { authorOf, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { markComment, normalize } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';

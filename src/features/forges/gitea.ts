@@ -1,4 +1,6 @@
-/** Pull requests on Gitea. */
+/**
+ * The `ForgeClient` for Gitea: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI logs.
+ */
 import { type Connection, describeBody } from './connection.ts';
 import { authorOf, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { giteaTickets } from './gitea-tickets.ts';
@@ -6,9 +8,12 @@ import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts'
 import type { Comment, CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
-/** Gitea reports `mergeable: false` for a conflict, and also during its check for one. A check normally ends within this time. */
+/**
+ * Gitea reports `mergeable: false` both for a conflict and while it is still checking for one. A check normally ends within this
+ * time.
+ */
 const CONFLICT_CHECK_MS = 10_000;
-/** For this long after a change, CI may yet start or be run again. */
+/** For this long after a change, CI may still start or be rerun, so the pull request is polled more often. */
 const RECENT_MS = 30 * 60_000;
 const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
   APPROVED: 'approved',
@@ -17,7 +22,7 @@ const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
 };
 
 interface Branch {
-  /** The name, which `ref` loses once the branch is deleted. */
+  /** The branch's name. Unlike `ref`, it survives the deletion of the branch. */
   readonly label: string;
   readonly sha: string;
   readonly repo_id: number;
@@ -88,7 +93,7 @@ export function openGitea(connection: Connection, server: string, repository: st
         const place = { path: line.path, line: line.position || line.original_position };
         texts.push([line, { ...place, at: Math.max(at, Date.parse(line.created_at)) }]);
       }
-      // An edit changes only the copy of a review in the timeline. This is the text as it was submitted.
+      // Editing a review changes only its copy in the timeline. This is the text as it was submitted, so it has no editors.
       texts.push([
         each,
         { id: `review-${each.id}`, authors: [authorOf(each)], at, review: each.dismissed ? 'commented' : review },
@@ -114,7 +119,7 @@ export function openGitea(connection: Connection, server: string, repository: st
     new VersionCache<Pull>(
       ({ head, mergeable, draft }) => [head.sha, mergeable, draft],
       async (listed) => {
-        // Gitea postpones the conflict check of an inactive pull request until someone requests it singly.
+        // Gitea postpones the conflict check of an inactive pull request until that pull request is fetched individually.
         const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
         const content = await describe(pull);
         const isWaiting =
@@ -168,7 +173,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       const [jobPath] = /\/actions\/runs\/\d+\/jobs\/\d+$/.exec(url) ?? [];
       if (jobPath === undefined) return null;
       const query = `/actions/runs?head_sha=${encodeURIComponent(head)}`;
-      // Older versions lack this list, and 1.25 shows it only to the repository's owners.
+      // Probe for access first: older versions of Gitea lack this list, and 1.25 shows it only to the repository's owners.
       if ((await connection.downloadLog(api.url(`${query}&limit=1&page=1`))) === null) return null;
       for (const run of await api.list<{ id: number }>(query, { field: 'workflow_runs' })) {
         const jobs = await api.list<{ id: number; html_url: string }>(`/actions/runs/${run.id}/jobs`, { field: 'jobs' });

@@ -1,4 +1,7 @@
-/** Requests to one repository on GitHub, and what its issues and pull requests have in common. Reads use GraphQL, and writes REST. */
+/**
+ * A client for one repository on GitHub, with the logic that its issues and pull requests share. Reads use GraphQL, and writes
+ * use REST. A version is a hash that changes whenever an issue or pull request does, so that a poller knows what to read again.
+ */
 import { type Connection, graphqlErrors, type Reply } from './connection.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
 import { commentKey, digest } from './markers.ts';
@@ -18,7 +21,7 @@ export interface OctokitPackage {
   };
 }
 
-/** An answer with the share of the hourly limit that it cost. */
+/** A query's result, with the fraction of the hourly rate limit that it cost. */
 type Charged<T> = { readonly repository: T; readonly share: number };
 export type Actor = { readonly __typename: string; readonly login: string } | null;
 
@@ -54,7 +57,7 @@ export class GitHubApi {
     this.#octokit = new Octokit({ baseUrl: this.root, userAgent: 'skein', log, request: { fetch: connection.fetch, log } });
   }
 
-  /** `path` follows the repository's. Rejects for a refusal, unless its status is `expected`. */
+  /** Sends a REST request. `path` is relative to the repository. Rejects for an error status, unless it is `expected`. */
   async request(
     method: string,
     path: string,
@@ -72,7 +75,10 @@ export class GitHubApi {
     throw this.connection.refusal(route, reply);
   }
 
-  /** A field directly below `repository` that does not exist is null. Every other error rejects, even beside partial data. */
+  /**
+   * Runs a GraphQL query. A field directly below `repository` that does not exist is null. Every other error rejects, even with
+   * partial data.
+   */
   async query<T>(query: string, variables: object = {}): Promise<T> {
     const data = await this.#octokit.graphql(query, variables).catch((error: unknown) => {
       const { response, errors } = error as { response?: { data?: unknown }; errors?: unknown };
@@ -111,7 +117,7 @@ export class GitHubApi {
     return (await this.repository<{ found: T | null }>('$number: Int!', query, { number: Number(number) })).repository.found;
   }
 
-  /** Every node of a list of the object with this id and type, after its first page. */
+  /** Completes a paged list of the object with this id and type, given its first page. */
   all<Node>(id: string, type: string, list: List, first: Page<Node> | null): Promise<Node[]> {
     if (first === null) return Promise.resolve([]);
     const query = `query($id: ID!, $after: String) { node(id: $id) { ... on ${type} { page: ${select(list, true)} } } }`;
@@ -122,8 +128,8 @@ export class GitHubApi {
   }
 
   /**
-   * The open issues or pull requests with their versions. A page costs one point while `selection` has at most one list.
-   * `relevant` gives what a version covers, with the time of its latest change.
+   * Lists the open issues or pull requests with their versions. A page costs one rate limit point as long as `selection` has at
+   * most one list. `relevant` picks what a version covers, with the time of its latest change.
    */
   async poll<Node extends { readonly updatedAt: string }>(
     key: string,
@@ -144,14 +150,15 @@ export class GitHubApi {
       throw error;
     });
     this.connection.recordPoll(key, total);
-    // The version of a very recent change changes once more, in case another followed within the same second.
+    // Timestamps have whole seconds. A very recent change therefore gets a provisional version that changes once more, in case
+    // another change followed within the same second.
     return nodes.map((node) => {
       const content = relevant(node);
       return [node, digest([content, listedAtMs! - Date.parse(content.updatedAt) < TIMESTAMP_RESOLUTION_MS])];
     });
   }
 
-  /** Gives the author and the editors of each of these texts. */
+  /** Fetches the edit history of these texts, and returns a function that gives the author and the editors of each. */
   async authors(texts: readonly GitHubText[]): Promise<(text: GitHubText) => string[]> {
     const editors = new Map<string, string[]>();
     const edited = texts.filter(({ lastEditedAt }) => lastEditedAt !== null).map(({ id }) => id);
@@ -167,14 +174,17 @@ export class GitHubApi {
   }
 }
 
-/** GraphQL gives an app's name without the suffix that tells it from a user. A mannequin stands for an imported account. */
+/**
+ * The account name of an actor, or the empty string if it is unknown. GraphQL omits the `[bot]` suffix that tells an app from a
+ * user, so it is added. A mannequin is a placeholder for an imported account.
+ */
 export function accountOf(actor: Actor): string {
   if (actor === null || actor.__typename === 'Mannequin') return '';
   const login = actor.login.toLowerCase();
   return actor.__typename === 'Bot' && !login.endsWith('[bot]') ? `${login}[bot]` : login;
 }
 
-/** The key of a comment that is Skein's. */
+/** The key in a comment's marker if Skein wrote the comment, and otherwise undefined. */
 export function ownKey({ viewerDidAuthor, body }: Pick<GitHubText, 'viewerDidAuthor' | 'body'>): string | undefined {
   return viewerDidAuthor ? commentKey(body) : undefined;
 }

@@ -1,4 +1,4 @@
-/** GitHub's issues as tickets. */
+/** Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. */
 import {
   accountOf,
   ACTOR,
@@ -54,7 +54,10 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
   const isLabel = (each?: { name: string }): boolean => each?.name.toLowerCase() === label.toLowerCase();
   let issueFields: readonly { name: string }[] | undefined;
 
-  /** Older versions of GitHub Enterprise Server have no dependencies between issues. */
+  /**
+   * Returns `selection` only if the server supports dependencies between issues, which older versions of GitHub Enterprise Server
+   * do not.
+   */
   async function ifDependencies(selection: string): Promise<string> {
     type Answer = { __type: { fields: { name: string }[] } };
     issueFields ??= (await api.query<Answer>('{ __type(name: "Issue") { fields { name } } }')).__type.fields;
@@ -115,7 +118,10 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
   };
 }
 
-/** Skein's comments change an issue's `updatedAt` too, so that counts only if the list does not show everything else. */
+/**
+ * Removes Skein's own comments from a polled issue, so that they do not change its version. They also change `updatedAt`, so that
+ * is recomputed, unless the timeline is too long to show all other changes.
+ */
 function withoutOwnComments(issue: Polled): Polled {
   const { nodes, pageInfo } = issue.timelineItems;
   if (pageInfo.hasPreviousPage) return issue;

@@ -1,4 +1,7 @@
-/** Pull requests on GitHub. */
+/**
+ * The `ForgeClient` for GitHub: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI
+ * logs.
+ */
 import { type Connection, describeBody } from './connection.ts';
 import { COMMENTS, GitHubApi, type GitHubText, type OctokitPackage, ownKey, TEXT, toComment } from './github-api.ts';
 import { githubTickets } from './github-tickets.ts';
@@ -14,7 +17,10 @@ const CHECKS: List = [
   `... on StatusContext { name: context state description targetUrl }
    ... on CheckRun { name databaseId conclusion title summary detailsUrl checkSuite { workflowRun { event workflow { name } } } }`,
 ];
-/** A list with `last: 1` makes a repeated CI job change the version, even if its result is the same. */
+/**
+ * The fields that a poll hashes to detect changes. The id of the last check is included, so that a rerun of a CI job counts even
+ * if its result is the same.
+ */
 const POLLED = `number headRefName headRefOid isCrossRepository viewerDidAuthor mergeable totalCommentsCount reviewDecision
   statusCheckRollup { contexts(last: 1) { nodes { ... on Node { id } }
     checkRunCountsByState { state count } statusContextCountsByState { state count } } }`;
@@ -76,7 +82,7 @@ export function openGitHub(
     return pull;
   }
 
-  /** The newest check of each name. Jobs of different workflows may share a name, so theirs has the workflow's too. */
+  /** The newest check of each name. Jobs of different workflows may share a name, so a job's name includes its workflow. */
   async function readChecks(head: string): Promise<Map<string, Check>> {
     type Found = { object: { statusCheckRollup?: { id: string; contexts: Page<Check> } | null } | null };
     const selection = `object(oid: $head) { ... on Commit { statusCheckRollup { id ${select(CHECKS)} } } }`;

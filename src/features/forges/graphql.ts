@@ -1,4 +1,4 @@
-/** Paging and errors of the GraphQL APIs. */
+/** Paging and error handling for the GraphQL APIs of GitHub and Linear. */
 import { collectPages, type Connection, describeBody, graphqlErrors } from './connection.ts';
 import { ForgeError } from './errors.ts';
 
@@ -10,7 +10,7 @@ export interface Page<Node> {
 /** A list field: its name, its arguments with `first`, and what to select from each node. */
 export type List = readonly [field: string, args: string, selection: string];
 
-/** The selection of a list's first page, or with `isPaged` of the page that follows the variable `$after`. */
+/** Builds the selection for a list's first page or, with `isPaged`, for the page after the variable `$after`. */
 export function select([field, args, selection]: List, isPaged = false): string {
   return `${field}(${args}${isPaged ? ', after: $after' : ''}) { nodes { ${selection} } pageInfo { hasNextPage endCursor } }`;
 }
@@ -28,7 +28,7 @@ export function queryError(connection: Connection, json: unknown, status = 200):
   const errors = graphqlErrors(json);
   if (errors.some(({ kind }) => /authentication/i.test(kind))) return connection.error('token', 'does not accept the token');
   const isTransient = ({ kind, message, path }: (typeof errors)[number]): boolean =>
-    (/NOT_FOUND/.test(kind) && path.startsWith('node')) || // deleted between two queries of one read
+    (/NOT_FOUND/.test(kind) && path.startsWith('node')) || // the node was deleted between two queries of one read
     /internal|unavailable|timeout|network/i.test(kind) ||
     /^Something went wrong|timed? ?out/i.test(message);
   return (errors.length === 0 && status < 400) || errors.some(isTransient)
@@ -36,7 +36,7 @@ export function queryError(connection: Connection, json: unknown, status = 200):
     : connection.error('refused', `refused a query: ${describeBody(json)}`);
 }
 
-/** The connection's own error, which an SDK may have wrapped. */
+/** Unwraps the `ForgeError` of the HTTP layer, which an SDK may have wrapped in its own error. */
 export function connectionError(error: unknown): ForgeError | undefined {
   return [error, (error as Error).cause].find((each) => each instanceof ForgeError);
 }

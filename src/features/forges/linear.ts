@@ -1,15 +1,20 @@
-/** One team's issues on Linear as tickets. */
+/** Implements `Tracker` for Linear: the issues of one team that have a given label are its tickets. */
 import { randomUUID } from 'node:crypto';
 import { type Connection, graphqlErrors } from './connection.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
 import { checkKey, digest, normalize } from './markers.ts';
 import type { ServiceClient, Tracker } from './types.ts';
 
-/** Linear drops HTML comments, so the marker is in a comment's UUID: this prefix, a random part, and a hash of the key. */
+/**
+ * Marks the comments that Skein wrote. Linear drops HTML comments, so the marker is in a comment's UUID: this prefix, a random
+ * part, and a hash of the comment's key.
+ */
 const OWN_ID_PREFIX = '5ce19c0d-e5ce-';
 const CLOSED_STATES = ['completed', 'canceled', 'duplicate'];
 const WRITES_REMEMBERED_MAX = 5000;
-/** Skein's status, its request to a person, and one more. */
+/**
+ * How many recent comments a poll fetches: enough for Skein's status comment, its question to a person, and one by someone else.
+ */
 const COMMENTS_POLLED = 3;
 
 const USER = '{ email app isMe }';
@@ -44,7 +49,7 @@ export interface LinearPackage {
   ) => { rawRequest(query: string, variables: object): Promise<{ data: unknown; headers: Headers }> };
 }
 
-/** Shares of the two hourly limits. */
+/** The fractions of Linear's two hourly rate limits that a poll has used. */
 type Cost = { requests: number; complexity: number };
 type User = { readonly email: string; readonly app: boolean; readonly isMe: boolean };
 
@@ -85,11 +90,14 @@ export function linearTickets(
   label: string,
 ): Tracker & ServiceClient {
   const client = new sdk.LinearGraphQLClient(url, { fetch: connection.fetch });
-  /** Linear rewrites Markdown, so an unchanged text is recognised by what was sent and what came back. */
+  /**
+   * By comment id: a hash of the text that was sent and the text that came back. Linear rewrites Markdown, so that is the only
+   * way to recognise an unchanged comment.
+   */
   const writes = new Map<string, string>();
   let isTeamKnown = false;
 
-  /** Null if an entity that it names does not exist. Adds to `cost`. */
+  /** Runs a query, and adds its cost to `cost`. Returns null if an entity that it names does not exist. */
   async function tryQuery<T>(text: string, variables: object, cost: Cost = { requests: 0, complexity: 0 }): Promise<T | null> {
     try {
       const { data, headers } = await client.rawRequest(text, variables);
@@ -226,7 +234,10 @@ export function linearTickets(
   };
 }
 
-/** Keeps the comment that someone else changed last. If Skein's fill the page, they may hide one, so they count. */
+/**
+ * What a polled issue's version covers: the issue and the latest comment that is not Skein's. If Skein's comments fill the page
+ * they may hide another, so they count then.
+ */
 function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
   const other = nodes.find((each) => each?.id.startsWith(OWN_ID_PREFIX) === false);
   return [issue, other ?? (nodes.length < COMMENTS_POLLED ? null : nodes)];
@@ -244,7 +255,10 @@ function oldestFirst<T extends Action>(actions: readonly T[]): T[] {
   return actions.toSorted((a, b) => Date.parse(a.createdAt) - Date.parse(b.createdAt));
 }
 
-/** An integration may pass on anyone's words in the name of the user who installed it. */
+/**
+ * The account behind an action, or the empty string if it is unknown. An integration counts as a bot and not as the user who
+ * installed it, since it may relay anyone's text.
+ */
 function accountOf({ user, botActor, externalUser }: Action): string {
   if (externalUser) return '';
   if (botActor !== null) return `${botActor.name ?? botActor.type}[bot]`.toLowerCase();

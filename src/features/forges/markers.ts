@@ -1,11 +1,17 @@
-/** The HTML comments by which Skein recognises its own text in descriptions and comments. */
+/**
+ * The hidden HTML comments (markers) by which Skein recognises its own text in the descriptions and comments of pull requests and
+ * issues.
+ */
 import { createHash } from 'node:crypto';
 import { ForgeError } from './errors.ts';
 
-/** Gitea cuts titles at 255 characters and GitHub refuses longer ones. The rest is room for a person's prefix. */
+/**
+ * Gitea truncates titles at 255 characters, and GitHub rejects longer ones. The lower limit leaves room for a prefix that a
+ * person adds.
+ */
 const TITLE_CHARACTERS_MAX = 220;
 const BLOCK = /<!-- skein:begin ([0-9a-f]+) ([\w-]*) -->((?:(?!<!-- skein:begin ).)*?)<!-- skein:end -->/s;
-/** Only at the very start, so that a quotation of the comment does not match. */
+/** Matches only at the very start, so that a quotation of the comment does not match. */
 const COMMENT_MARKER = /^<!-- skein:comment ([A-Za-z0-9-]+) -->/;
 
 export interface Description {
@@ -14,8 +20,9 @@ export interface Description {
 }
 
 /**
- * The title and body to give a pull request. Skein's text stands between two markers, and what people wrote around it stays. If they
- * edited between the markers, their version is kept below the new text. A title keeps their additions, or stays if they rewrote it.
+ * Merges a new draft into a pull request's title and body. Skein's text is between two markers, and what people wrote around it
+ * is kept. If they edited between the markers, their version is kept below the new text. Their additions to the title are kept,
+ * and a title that they rewrote is left alone.
  */
 export function mergeDescription(existing: Description | null, draft: Description): Description {
   const characters = Array.from(draft.title.toWellFormed().replace(/\s+/g, ' ').trim());
@@ -61,7 +68,7 @@ export function checkKey(key: string): string {
   throw new ForgeError('refused', `${JSON.stringify(key)} is not a comment key: use letters, digits and hyphens`);
 }
 
-/** Text as it comes back from a service or a browser's form. */
+/** Normalizes line endings and surrounding white space, which a service or a browser's form may change. */
 export function normalize(text: string): string {
   return text.toWellFormed().replaceAll('\r\n', '\n').trim();
 }

@@ -1,4 +1,7 @@
-/** Finds the server, the repository and the token, and loads the client. Only the remote and the environment can name a server. */
+/**
+ * Opens a client for GitHub, Gitea or Linear: finds the server, the repository and the token, and loads the client's code. Only
+ * the git remote and the environment can name a server, so no file in a repository can redirect the token.
+ */
 import { resolve } from 'node:path';
 import { messageOf } from '../../core/kernel/index.ts';
 import { failure } from '../../platform/problem.ts';
@@ -66,7 +69,10 @@ export async function openLinear(options: {
   return linearTickets(await loadPackage('@linear/sdk', 'Linear'), connection, url.href, team, label);
 }
 
-/** `server` is the address of the web pages, without a final slash. Errors do not quote the remote, which may hold a password. */
+/**
+ * Finds the server and `owner/name` of a git remote. `server` is the address of the web pages, without a final slash. Errors do
+ * not quote the remote, which may contain a password.
+ */
 export function locateRepository(remoteUrl: string, env: Environment): { server: string; repository: string } {
   const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
   const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
@@ -98,7 +104,10 @@ function parseServer(variable: string, text: string): URL {
   throw failure('usage', `${variable} is not an http or https URL without credentials or a query`, `correct ${variable}`);
 }
 
-/** The first of `variables` names a file. */
+/**
+ * Creates a connection with the token from the first of `variables` that is set. `variables[0]` names a file, and the others
+ * contain the token itself.
+ */
 function connect(name: string, env: Environment, variables: readonly string[], header: (token: string) => string): Connection {
   const variable = variables.find((each) => env[each]);
   if (variable === undefined) throw failure('missing', `there is no token for ${name}`, `set one of ${variables.join(', ')}`);
@@ -116,14 +125,16 @@ function connect(name: string, env: Environment, variables: readonly string[], h
   return connection;
 }
 
-/** The name is a variable, which keeps megabytes of the SDKs' types out of the build. */
+/** Imports an optional SDK. The specifier is a variable, which keeps megabytes of the SDKs' types out of the build. */
 function loadPackage<T>(name: string, service: string): Promise<T> {
   return (import(name) as Promise<T>).catch((cause: unknown) => {
     throw failure('missing', `${service} requires an optional package`, `npm install ${name}`, [messageOf(cause)]);
   });
 }
 
-/** Settings for this server only, after those that the environment already has. */
+/**
+ * The variables that make git send the token to this server only. They extend any git settings that the environment already has.
+ */
 function gitEnvironment(server: string, token: string, env: Environment): Record<string, string> {
   const inherited = Array.from({ length: Number(env.GIT_CONFIG_COUNT) || 0 }, (_, i) => [
     env[`GIT_CONFIG_KEY_${i}`] ?? '',

@@ -1,4 +1,7 @@
-/** Decides which pull request is Skein's, and opens or updates it. The same on every forge. */
+/**
+ * Finds Skein's pull request for a branch, and opens or updates it. The logic is the same for GitHub and Gitea, which each supply
+ * a `PullRequestWriter`.
+ */
 import { ForgeError } from './errors.ts';
 import { type Description, mergeDescription, normalize } from './markers.ts';
 import type { Forge, PullRequestDraft } from './types.ts';
@@ -9,7 +12,7 @@ export interface OpenPullRequest extends Description {
   readonly base: string;
   /** The owner of the repository that has its branch, if that is a fork. */
   readonly fork: string | null;
-  /** The token's account opened it. */
+  /** Whether the token's account opened it. */
   readonly isOwn: boolean;
 }
 
@@ -29,7 +32,8 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
   const fork = draft.fork === undefined || draft.fork.toLowerCase() === writer.owner.toLowerCase() ? null : draft.fork;
   const find = async (): Promise<OpenPullRequest | undefined> => {
     const open = (await writer.find(branch)).filter((each) => each.fork?.toLowerCase() === fork?.toLowerCase());
-    // Someone else may propose the same branch for another base.
+    // Someone else may propose the same branch for another base, so a pull request with another base counts only if it is
+    // Skein's.
     return open.find((each) => each.base === base) ?? open.find((each) => each.isOwn);
   };
   let existing = await find();
@@ -56,7 +60,7 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
   return { number: existing.number, url: existing.url, isNew: false };
 }
 
-/** One version for each branch, which covers all of its pull requests. */
+/** Combines the versions (change tokens) of pull requests into one for each branch. */
 export function versionsByBranch(pullRequests: readonly (readonly [branch: string, version: string])[]): Map<string, string> {
   const versions = new Map<string, string>();
   for (const [branch, version] of pullRequests) versions.set(branch, (versions.get(branch) ?? '') + version);

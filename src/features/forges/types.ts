@@ -1,9 +1,9 @@
 /**
- * What Skein needs from a ticket tracker and from a forge. Every write is idempotent, so it can be repeated after a crash. A failed
- * request rejects with `ForgeError`.
+ * The interfaces of a ticket tracker and of a forge, a service that hosts pull requests. Every write is idempotent, so it can be
+ * repeated after a crash. A failed request rejects with `ForgeError`.
  */
 
-/** Text with everyone who had a hand in it. */
+/** Text with the accounts that wrote or edited it. */
 export interface Authored {
   readonly text: string;
   /** The account that wrote it, followed by those that edited it or may have. An unknown or deleted account is the empty string. */
@@ -29,7 +29,7 @@ export interface Ticket extends Authored {
   readonly id: string;
   readonly title: string;
   readonly url: string;
-  /** It is open and has the label. */
+  /** Whether it is open and has the label. */
   readonly isActive: boolean;
   /** The account that last added the label. */
   readonly labelledBy: string;
@@ -43,9 +43,12 @@ export interface Ticket extends Authored {
 
 /** A source of tickets. */
 export interface Tracker {
-  /** A version for each active ticket, by id. It changes with the ticket, other people's comments and its open blockers. */
+  /**
+   * A version for each active ticket, by id: an opaque string that changes with the ticket, other people's comments and its open
+   * blockers.
+   */
   versions(): Promise<ReadonlyMap<string, string>>;
-  /** Null if the ticket does not exist any more. */
+  /** Reads a ticket. Returns null if it no longer exists. */
   read(id: string): Promise<Ticket | null>;
   /** Creates or updates the ticket's one comment from Skein with this key. A key has letters, digits and hyphens. */
   comment(id: string, key: string, markdown: string): Promise<void>;

@@ -1,13 +1,14 @@
 /**
- * Versions for a service whose lists do not show every change. An item is read again when its entry in the list changes. Besides,
- * each poll reads a bounded number of items that are waiting for something, and a few of the others, both in rotation.
+ * Computes a version (a hash of the content) for each issue or pull request of a service, such as Gitea, whose lists do not show
+ * every change. An item is read again when its entry in the list changes. Each poll also rereads, in rotation, a bounded number
+ * of items that are waiting for something, such as CI, and a few of the others.
  */
 import { digest } from './markers.ts';
 
 const WAITING_PER_POLL = 20;
 const OTHERS_PER_POLL = 10;
 const CONCURRENCY = 4;
-/** Timestamps have whole seconds, so a second change within this time can leave the list as it was. */
+/** Timestamps have whole seconds, so a second change within this time can leave the list entry unchanged. */
 export const TIMESTAMP_RESOLUTION_MS = 2000;
 
 export interface Reading {
@@ -25,12 +26,12 @@ interface Listed {
 
 interface Entry extends Omit<Reading, 'content'> {
   readonly version: string | null;
-  /** Null while the list cannot be trusted to show the next change. */
+  /** A hash of the item's list entry. Null while that cannot be trusted to show the next change, which forces a reread. */
   readonly stamp: string | null;
 }
 
 export class VersionCache<Item extends Listed> {
-  /** The least recently read comes first. */
+  /** By item number. The least recently read comes first. */
   readonly #entries = new Map<number, Entry>();
   readonly #fingerprint: (item: Item) => unknown;
   readonly #read: (item: Item) => Promise<Reading>;
@@ -40,7 +41,7 @@ export class VersionCache<Item extends Listed> {
     this.#read = read;
   }
 
-  /** `nowMs` is the server's time. What was read before a failure stays cached. */
+  /** Returns the version of each listed item. `nowMs` is the server's time. What was read before a failure stays cached. */
   async poll(items: readonly Item[], nowMs: number): Promise<(readonly [Item, string])[]> {
     const listed = new Map(items.map((item) => [item.number, item]));
     const stamp = (item: Item, dependsOn: readonly number[] = []): string =>

@@ -1,6 +1,7 @@
 /**
- * Model and tool calls as steps, for any SDK. The message's stream gets the answer's text as strings, and everything else as chunks
- * of the AI SDK's UI message protocol.
+ * Runs model and tool calls as durable steps of a handler, independently of the SDK: with stored results, retries, budgets and
+ * policy checks. The message's stream gets the answer's text as strings, and everything else as chunks of the AI SDK's UI message
+ * protocol.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
@@ -17,7 +18,7 @@ import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './
 const CHARS_PER_TOKEN = 4;
 const REASON_CHARS_MAX = 400;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
-const NAME_CHARS_MAX = 100; // twice this fits into a step's name
+const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
 
 /** How model and tool calls run. */
 export interface DurableOptions {
@@ -29,7 +30,10 @@ export interface DurableOptions {
   readonly recordPrompts?: boolean;
   /** The options of each model call's step. Default: 8 attempts with pauses from 1 to 60 s, and a timeout of 10 minutes. */
   readonly modelStep?: StepOptions;
-  /** The same for each tool, by its name. With `false` the tool is no step, and can use `ctx` to sleep, call or run another model. */
+  /**
+   * The step options for each tool, by its name. With `false` the tool does not run as a step, and can use `ctx` to sleep, call
+   * or run another model.
+   */
   readonly toolSteps?: Readonly<Record<string, StepOptions | false>>;
 }
 
@@ -48,7 +52,7 @@ export interface ModelAttempt {
 export interface ModelCall<T> {
   readonly model: string;
   readonly provider?: string;
-  /** Only measured, and only if the provider reports no usage. */
+  /** Used only to estimate the tokens if the provider reports no usage. */
   readonly prompt: unknown;
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
@@ -82,7 +86,7 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
 };
 
 const toolSteps = new AsyncLocalStorage<Step>();
-/** By context: the number of calls that were authorized. */
+/** The number of tool calls that were authorized, by handler context. */
 const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
 
@@ -99,7 +103,10 @@ export function currentStep(): Step {
   throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
 }
 
-/** Whether this is the request behind a `tool-approval-request` chunk. False if a policy asks too: that is for an operator to decide. */
+/**
+ * Whether this is the approval request behind a `tool-approval-request` chunk. False if a policy also requires approval, since an
+ * operator has to decide that.
+ */
 export function isRequestOf({ correlation, reason, data }: ApprovalRequest, messageId: string, approvalId: string): boolean {
   const isFromTool = reason === (data as { readonly approval?: unknown } | null)?.approval;
   return correlation === messageId && isFromTool && reason.endsWith(` [call ${approvalId.slice(messageId.length + 1)}]`);
@@ -120,7 +127,7 @@ export class DurableCalls {
     this.streams = options.stream !== false;
   }
 
-  /** Resolves with the call's output, which is all that the step stores. */
+  /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
     const price = this.#priceOf(call.model);
     const noted = this.#prompts.next(call.model, call.messages);
@@ -142,7 +149,7 @@ export class DurableCalls {
         spend(isReported ? usage : estimate(call.prompt, JSON.stringify(output).length));
         return output;
       } catch (error) {
-        // A provider bills an answer that was cut off, but reports usage only at its end.
+        // A provider bills an answer that was cut off but reports usage only at its end, so charge an estimate.
         if (chars > 0) spend(estimate(call.prompt, chars));
         throw call.signal?.aborted !== true && isModelRetryable(error) ? error : notRetried(error);
       }
@@ -150,7 +157,10 @@ export class DurableCalls {
     return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
   }
 
-  /** Puts a call to the policy, and to a person if the tool gives a reason for that. `denial`: the application has refused it. */
+  /**
+   * Checks a tool call against the policy. With `approval`, the reason to ask, it also waits for a person. `denial` is the reason
+   * if the application has already denied the call.
+   */
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;
     const input = toJson(call.input);
@@ -173,7 +183,7 @@ export class DurableCalls {
     return verdict;
   }
 
-  /** Runs a call that is authorized. */
+  /** Runs a tool call that has been authorized. */
   async tool(
     call: ToolCall,
     outer: AbortSignal | undefined,
@@ -206,7 +216,7 @@ export class DurableCalls {
     return output;
   }
 
-  /** Throws rather than rejects, so the promise need not be awaited. */
+  /** Writes to the message's stream. It throws synchronously instead of rejecting, so the promise need not be awaited. */
   #write(chunk: string | object): Promise<void> {
     return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
   }
@@ -227,7 +237,9 @@ function toJson(value: unknown): Json {
   return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
 }
 
-/** An instance of a class is stored as the JSON that the model would get. */
+/**
+ * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
+ */
 function storable(output: unknown): unknown {
   try {
     if (output !== undefined) encodeValue(output, 'the output');
@@ -236,7 +248,7 @@ function storable(output: unknown): unknown {
     try {
       return toJson(output);
     } catch {
-      return output; // the step makes a dead letter of it, because the tool did run
+      return output; // the step then fails as a dead letter and is not retried, because the tool did run
     }
   }
 }

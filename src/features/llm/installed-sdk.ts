@@ -1,9 +1,12 @@
-/** Loads an SDK on first use, so that an adapter can be imported without it. */
+/** Loads a model SDK on first use, so that its adapter can be imported even if the SDK is not installed. */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { SkeinError } from '../../core/kernel/index.ts';
 
-/** The ES module that the application imports too. It is synchronous, because a handler must not wait outside its steps. */
+/**
+ * Returns a loader for the same ES module that the application imports. It is synchronous, because a handler must not wait
+ * outside its steps.
+ */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the module's type
 export function installedSdk<T>(name: string, entryPoint: string): () => T {
   let sdk: T | undefined;

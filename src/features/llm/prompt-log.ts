@@ -1,10 +1,13 @@
-/** Chooses what the journal keeps of each prompt: only what is new since the model's last answer, so that a long chat costs no more. */
+/**
+ * Chooses what the journal keeps of each prompt to a model: only what is new since the model's last answer, so that the record
+ * does not grow with the length of a chat.
+ */
 import { type ModelMessage, type ModelNote, type ModelPart, modelParts, roleOf } from '../flow/model-messages.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
 
-/** By context: the number of its logs. */
+/** The number of prompt logs that each handler context has created. A log's number identifies its conversation. */
 const threads = new WeakMap<object, number>();
 
 export class PromptLog {
@@ -16,7 +19,10 @@ export class PromptLog {
     threads.set(ctx, this.#thread);
   }
 
-  /** Call for each model call, also one that is replayed. `prompt` has the messages or items of either SDK. */
+  /**
+   * Returns what to record for the next model call. Call it for every call, including replayed ones. `prompt` has the messages or
+   * items of either SDK.
+   */
   next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
     const { system = [], other = [] } = Object.groupBy(prompt, (item) => (roleOf(item) === 'system' ? 'system' : 'other'));
     const earlier = other.findLastIndex((item) => roleOf(item) === 'assistant') + 1;
@@ -27,7 +33,7 @@ export class PromptLog {
   }
 }
 
-/** Prefers the newest messages, and says what it leaves out. */
+/** Limits the recorded messages to `PROMPT_CHARS_MAX`. It prefers the newest, and notes what it leaves out. */
 function bounded(items: readonly unknown[]): ModelMessage[] {
   const messages: ModelMessage[] = [];
   let room = PROMPT_CHARS_MAX;

@@ -3,7 +3,7 @@ import { messageOf } from '../../core/kernel/index.ts';
 import type { StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 
-/** The pauses add up to at least 61 s. */
+/** The default retry policy of a model or tool step. With jitter, the pauses add up to at least 61 s. */
 export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 }, timeoutMs: 600_000 };
 
 const CAUSES_MAX = 5;

@@ -1,6 +1,7 @@
 /**
- * Which message a record, a journaled part or a ledger entry is about. It reads only the fields that Skein writes, so an id that
- * is quoted in a payload never assigns that payload to another user.
+ * Determines which message a stored record, a part of a journaled commit or a ledger entry is about, for erasing and exporting a
+ * user's data. It reads only the fields that Skein writes, so an id that is quoted in a payload never assigns that payload to
+ * another user. A message id is 32 hexadecimal digits.
  */
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -9,7 +10,9 @@ import type { Envelope } from '../../../core/protocol/index.ts';
 import type { Content } from '../../../runtime/embedded/store/journal-parts.ts';
 import { ChargeIntent, FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
 
+/** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
+/** The length of the timestamp that starts a key of the `result-age` table. */
 const RESULT_AGE_DIGITS = 15;
 
 /** The tables of unfinished work, which are small. */
@@ -17,9 +20,9 @@ export const OPEN_TABLES: readonly TableName[] = [
   ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ROOM, table] as const),
   ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ROOM, table] as const),
 ];
-/** Those that an actor does not hold in memory, and that outlive a message. */
+/** The tables that outlive a message. They stay on disk, and the actor does not load them. */
 export const FINISHED_TABLES: readonly string[] = ['result', 'result-age', 'view', 'chunk', 'attribute', 'output', 'event'];
-/** All that can hold payloads, except state, which belongs to a key and not to a message. */
+/** All tables that can contain payloads, except agent state, which belongs to an ordering key and not to a message. */
 export const MESSAGE_TABLES: readonly TableName[] = [
   ...OPEN_TABLES,
   ...['payload', 'step', ...FINISHED_TABLES].map((table) => [FLOW_ROOM, table] as const),
@@ -28,7 +31,7 @@ const TABLE_NAMES: ReadonlySet<string> = new Set(MESSAGE_TABLES.map((name) => na
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The ids of the messages that something is about. */
+/** The ids of the messages that a part of a journaled commit is about. */
 export function idsOfContent(content: Content): string[] {
   if ('write' in content) return idsOfRecord(content.write);
   if ('element' in content) {
@@ -43,7 +46,7 @@ export function idsOfContent(content: Content): string[] {
   return input.kind === 'message' ? idsOfEnvelope(input.envelope) : 'key' in input ? idsIn(input.key) : [];
 }
 
-/** A deletion holds nothing, and is about no message. */
+/** The ids of the messages that a record is about. A deletion has no content, and so is about none. */
 export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
   if (value === null || !TABLE_NAMES.has(`${room}/${table}`)) return [];
   switch (table) {
@@ -67,7 +70,10 @@ export function idsOfEntry(body: Fields): string[] {
   return textsIn(body, 'message', 'key', 'letter', 'action').flatMap(idsIn);
 }
 
-/** The message that passes through the host in a record or an input: a gated one, a dead letter, or an input as it arrived. */
+/**
+ * The envelope in a record or a journaled input, if it has one: a message in the host's outbox, a dead letter, or an input as it
+ * arrived.
+ */
 export function envelopeOf(content: Content): Envelope | null {
   if ('input' in content) return content.input.input.kind === 'message' ? content.input.input.envelope : null;
   if (!('write' in content) || content.write.room !== HOST_ROOM || content.write.value === null) return null;
@@ -76,12 +82,12 @@ export function envelopeOf(content: Content): Envelope | null {
   return text === null ? null : (JSON.parse(text) as Envelope);
 }
 
-/** Returns a quick test of whether bytes may mention one of the ids, which may grow meanwhile, or one of the texts. */
+/** Returns a fast test of whether bytes may mention one of the ids or texts. The set of ids may grow afterwards. */
 export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] = []): (bytes: Buffer) => boolean {
   return (bytes) => {
     if (texts.some((text) => bytes.includes(text))) return true;
     if (ids.size <= FEW_IDS) return [...ids].some((id) => bytes.includes(id));
-    // In packed writes, an id may touch other hexadecimal digits.
+    // In packed writes an id may be adjacent to other hexadecimal digits, so check both ends of each run.
     const runs = bytes.toString('latin1').match(/[0-9a-f]{32,}/g) ?? [];
     return runs.some((run) => ids.has(run.slice(0, 32)) || ids.has(run.slice(-32)));
   };

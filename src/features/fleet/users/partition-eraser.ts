@@ -1,4 +1,8 @@
-/** Erases a user from one partition: stops their work, deletes their records, and takes their parts out of the history. */
+/**
+ * Erases a user from one partition of a fleet, in three phases: `stop` cancels their open messages, `erase` deletes their records
+ * and redacts their parts of the journal and ledger, and `finish` removes their blobs and their index entries. Marks are records
+ * in the user index that let an interrupted erasure be repeated.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -24,15 +28,18 @@ import { exportPartition } from './partition-export.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
 import { readLinks, recordsOf, UNINDEXED, UserData } from './user-data.ts';
 
-const BATCH = 1000; // of records, rows or entries in one commit
+const BATCH = 1000; // the most records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
 const MARK = 'erasure/';
 const BLOB_MARK = 'blob/';
 const STATE_POLLS = 50;
-/** What stands for a message that has not ended. */
+/** The tables in which a record means that its message has not ended. */
 const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox', 'outbound']);
 
-/** Changes a partition: through its actor, or in its store while no host has that open. Each call resolves once it is durable. */
+/**
+ * Changes a partition, either through its actor or, while no host has it open, directly in its store. Each call resolves once the
+ * change is durable.
+ */
 export interface PartitionWriter {
   /** The tables of unfinished work that `apply` removes records from. */
   readonly stops: readonly string[];
@@ -41,7 +48,7 @@ export interface PartitionWriter {
 }
 
 export interface Stopped {
-  /** The ids of the messages that were still open, and of the dead letters that were dropped. */
+  /** The ids of the messages that were still open, and (`letters`) of the dead letters that were dropped. */
   readonly open: readonly string[];
   readonly letters: readonly string[];
 }
@@ -101,7 +108,7 @@ class PartitionEraser {
     let records = (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
-      // Only the journal has revealed these messages, and it is about to lose them.
+      // Only the journal revealed these messages, and they are about to be erased from it, so record durably that they existed.
       await this.#writer.apply({ do: 'erase', user: this.#subject.user, mark: this.#data.unindexedMark });
       records += await this.#eraseRecords();
       parts = await this.#findParts();
@@ -109,7 +116,8 @@ class PartitionEraser {
     if (await this.#data.everHadUnindexed()) this.#unreached.add(UNINDEXED);
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
     await this.#rememberBlobs();
-    // The ledger comes first, so that the history verifies wherever a crash interrupts this.
+    // Record the erasure in the ledger before redacting the journal, so that the history verifies wherever a crash interrupts
+    // this.
     for (const batch of batches(erased)) await this.#record({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#record({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
@@ -118,7 +126,9 @@ class PartitionEraser {
     return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }
 
-  /** The index goes last, because only it leads to what an interrupted erasure has left. */
+  /**
+   * The last phase. The user's index entries are removed last, because only they lead to what an interrupted erasure has left.
+   */
   async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
     await this.#store.sweepBlobs(blobs, at);
@@ -127,7 +137,7 @@ class PartitionEraser {
     if (outcome === 'erased') {
       const chosen = new Set([...message, ...cause, ...agent]);
       const links = await Array.fromAsync(recordsOf(this.#store, [FLOW_ROOM, USER_TABLE], userPrefix(user)));
-      // A message that has arrived since may have written the same state again.
+      // A message that has arrived since may have written the same state again, so in that case the state links stay.
       const known = links.filter(({ key }) => chosen.has(key.split('/')[3]!));
       const hasNewer = links.some(({ key }) => key.includes('/message/') && !chosen.has(key.split('/')[3]!));
       const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
@@ -162,7 +172,10 @@ class PartitionEraser {
     return removed.length;
   }
 
-  /** The actor decides, because a message may use a state at any moment. It does so in a later commit. */
+  /**
+   * Asks the actor to delete the user's states, since only it knows whether a message is using one. It does so in a later commit,
+   * so this polls for the result.
+   */
   async #eraseStates(): Promise<number> {
     const [{ user }, states] = [this.#subject, await this.#data.states()];
     const isOwn = await Promise.all(states.map((state) => this.#data.isOwnState(state)));
@@ -190,7 +203,10 @@ class PartitionEraser {
     return own.length - left.length;
   }
 
-  /** A write that is still the value of its record stays, so that the record can be verified. */
+  /**
+   * Finds the user's parts of the journal. A write that is still the current value of its record is kept, so that the record can
+   * be verified.
+   */
   async #findParts(): Promise<ErasedParts> {
     const rows: { readonly place: [number, number, number]; readonly positions: Set<number> }[] = [];
     const lastWrites = new Map<string, { readonly write: RecordWrite; readonly keep: () => void }>();
@@ -223,7 +239,10 @@ class PartitionEraser {
     return this.#writer.apply({ do: 'erase', user: this.#subject.user, entry: { kind: 'erasure', body: body as Json } });
   }
 
-  /** The journal is about to lose their names, which an interrupted erasure needs again. In hexadecimal, a name would keep its blob. */
+  /**
+   * Stores the hashes of the user's blobs, which are about to be erased from the journal but which a repeated erasure needs. They
+   * are stored in base64, since a hexadecimal hash counts as a reference and would keep the blob.
+   */
   async #rememberBlobs(): Promise<void> {
     const { user } = this.#subject;
     const marks = Array.from(this.#blobs, (name) => `${BLOB_MARK}${user}/${Buffer.from(name, 'hex').toString('base64url')}`);

@@ -1,4 +1,4 @@
-/** Collects a user's data in one partition, with large payloads and states read in. */
+/** Collects a user's data in one partition for `exportUser`, with large payloads and states loaded from their blobs. */
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
@@ -12,7 +12,7 @@ import { MESSAGE_TABLES } from './ownership.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
-/** These only index or repeat what the others hold. */
+/** Tables that are left out, because they only index or repeat what the others contain. */
 const BOOKKEEPING: ReadonlySet<string> = new Set(['item', 'activity', 'result-age', 'attribute', 'outbound', STATE_TABLE]);
 const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
 
@@ -74,14 +74,17 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
   return { states, unreached };
 }
 
-/** An outcome has the new state, which may be shared with others. */
+/** Removes the agent's new state from a handler's outcome, since that state may be shared with other users. */
 function withoutState(input: object): unknown {
   const { state: _, outcome, ...others } = input as { readonly state?: unknown; readonly outcome?: { readonly value?: object } };
   if (outcome === undefined) return others;
   return { ...others, outcome: outcome.value == null ? outcome : { ...outcome, value: withoutState(outcome.value) } };
 }
 
-/** Follows only Skein's own fields, and stops at a payload, so that a user's text cannot name another user's blob. */
+/**
+ * Replaces blob references with their content. It follows only Skein's own fields and stops at a payload, so that a user's data
+ * cannot refer to another user's blob.
+ */
 async function readIn(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
   const value = stored as Json;
   if (blobOf(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');

@@ -1,4 +1,7 @@
-/** Reports a user's calls between embedded fleets. Each fleet's shard records them in a store that only pruning clears. */
+/**
+ * As part of an erasure, reports copies of a user's calls between embedded fleets. Such calls pass through each fleet's shard,
+ * whose separate store cannot be erased selectively and is cleared only by pruning.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fleet as shards } from '../../../core/contracts/index.ts';
@@ -19,11 +22,11 @@ const REALM = 'fleet';
 export interface ShardPlace {
   readonly home: string;
   readonly fleet: string;
-  /** Of a running embedded fleet. */
+  /** The open shard, if the embedded fleet is running. */
   readonly shard?: FleetShard;
 }
 
-/** `user` is a hash. */
+/** Returns a note for the operator if the shard's store mentions the user. `user` is the hash of the user's id. */
 export async function shardCopies({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
   const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
   if (!existsSync(path)) return [];
@@ -32,12 +35,12 @@ export async function shardCopies({ home, fleet, shard }: ShardPlace, user: stri
     for await (const text of textsOf(path))
       if (usersOfCallers(text).some((one) => userHash(one) === user))
         return [`the shard of ${fleet} has recorded their calls between fleets: once the results have expired, run ${command}`];
-    // Pruning leaves text in the file's free space.
+    // Pruning leaves deleted text in the file's free pages, so a pruned store is rebuilt.
     if (withSnapshot(path, prunedBefore) === 0) return [];
     if (shard === undefined) rebuildStore(path);
     else await (await shard.open()).scrub!();
   } catch (error) {
-    if (!(error instanceof EmptyStoreError)) throw error; // the shard is being created
+    if (!(error instanceof EmptyStoreError)) throw error; // an empty store means that the shard is just being created
   }
   return [];
 }

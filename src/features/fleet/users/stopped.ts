@@ -1,4 +1,7 @@
-/** Erases and exports the users of an embedded fleet that is not running, in its files. Open messages wait for its next start. */
+/**
+ * Erases and exports the users of an embedded fleet that is not running, directly in its files. A user's open messages are
+ * cancelled at the fleet's next start.
+ */
 import { join } from 'node:path';
 import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
@@ -18,12 +21,12 @@ import type { Holders } from './types.ts';
 
 const RECORD_VERSION = 3;
 
-/** Rejects with the `StoreError` `busy` if the fleet is running. */
+/** Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if the fleet is running. */
 export function withStoppedFleet<T>(home: string, fleet: string, use: (users: ServedUsers) => Promise<T>): Promise<T> {
   return withHolders(home, fleet, (holders) => use(userMethods(async () => holders, false)));
 }
 
-/** After a restore. Returns what the erasures did not reach. */
+/** Repeats the recorded erasures after a restore. Returns notes on what they could not erase. */
 export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
   const erasures = readErasures(partitionDirectory(home, fleet, 0));
   return erasures.length === 0 ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));

@@ -1,4 +1,7 @@
-/** The results of erasing and exporting an end user, and what the parts of a fleet are asked for them. */
+/**
+ * The types for erasing and exporting an end user's data: the public results, and the internal tasks that are sent to a fleet's
+ * partitions and nodes.
+ */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
@@ -6,7 +9,7 @@ import type { Backlog } from '../backlog/table.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {
-  /** The number of their messages, with those that these caused and their dead letters. */
+  /** The number of their messages, including the messages that those caused and their dead letters. */
   readonly messages: number;
   /** The number of stored records that were deleted: results, outputs, streams and states. */
   readonly records: number;
@@ -24,9 +27,9 @@ export interface UserErasure {
 
 /** A record of a user, as it is stored now or was last written. */
 export interface ExportedRecord {
-  /** Its place, such as `<agent>/<message id>`. */
+  /** Its key, such as `<agent>/<message id>`. */
   readonly key: string;
-  /** Its content, with large payloads read in. */
+  /** Its content, with large payloads inlined. */
   readonly value: Json;
 }
 
@@ -46,7 +49,7 @@ export interface UserExport {
   readonly entries: readonly Json[];
   /** Their memories. */
   readonly memories: readonly memory.EngramRecord[];
-  /** Their messages that were sent while the fleet was down, and that it has not taken. */
+  /** Their messages that were sent while the fleet was down, and that it has not accepted yet. */
   readonly queued: readonly Json[];
   /** What could not be read, or is left out because it holds data of others too. */
   readonly unreached: readonly string[];
@@ -66,9 +69,13 @@ export interface UserMethods {
   exportUser(user: string): Promise<UserExport>;
 }
 
-/** What the partitions' indexes say about a user. */
+/**
+ * What the partitions' indexes link to a user: their messages, the messages that caused those, the states that they wrote, and
+ * the agents that keep their own copies.
+ */
 export type Links = Readonly<Record<LinkKind, readonly string[]>>;
 
+/** The user that is being erased or exported, with everything that is linked to them. */
 export interface Subject extends Links {
   /** The user's hash. */
   readonly user: string;
@@ -78,14 +85,17 @@ export interface Subject extends Links {
 
 export type PartitionTask =
   | { readonly do: 'links'; readonly user: string }
-  /** Those that are complete. */
+  /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
   | { readonly do: 'stop' | 'erase' | 'export'; readonly subject: Subject }
   | {
       readonly do: 'finish';
       readonly subject: Subject;
       readonly blobs: readonly string[];
-      /** `left`: something that cannot be erased has to be reported again. `open`: the erasure has to be repeated. */
+      /**
+       * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
+       * to be repeated.
+       */
       readonly outcome: 'erased' | 'left' | 'open';
       readonly by: string;
     };
@@ -95,17 +105,17 @@ export type NodeTask =
   | { readonly do: 'erase'; readonly subject: Subject }
   | { readonly do: 'export'; readonly user: string };
 
-/** An erasure as a state directory remembers it. */
+/** An erasure as it is recorded in a state directory. */
 export type ErasureNote = Pick<Subject, 'user' | 'at'>;
 
-/** A partition or a node. */
+/** A partition or a node that stores some of a fleet's data. */
 export interface Holder<Task> {
-  /** For people. */
+  /** Its name in error messages. */
   readonly name: string;
   ask(task: Task): Promise<unknown>;
 }
 
-/** Everything that holds a fleet's data. */
+/** Everything that stores a fleet's data. */
 export interface Holders {
   readonly partitions: readonly Holder<PartitionTask>[];
   readonly nodes: readonly Holder<NodeTask>[];

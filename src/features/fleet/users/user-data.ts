@@ -1,4 +1,8 @@
-/** Finds a user's data in one partition. It reads every record and all history, because only that misses no copy. */
+/**
+ * Finds a user's data in one partition, for erasing or exporting it. It scans every record and the whole history, because only a
+ * full scan misses no copy. The user index links a user's hash to their messages and states. A state's owner is its agent and
+ * ordering key.
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import {
@@ -24,11 +28,14 @@ import { envelopeOf, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ow
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
-/** How a write to a state starts among packed writes. */
+/** The bytes with which a write to an agent's state starts in the packed writes of a commit. */
 const STATE_WRITE = FLOW_ROOM + STATE_TABLE;
 const INDEX_WRITE = FLOW_ROOM + USER_TABLE;
 
-/** `cause`: of a message that caused one of theirs, and so has held their data. */
+/**
+ * How data relates to the user. `own` belongs to one of their messages. `cause` belongs to a message that caused one of theirs,
+ * and so has contained their data.
+ */
 export type Relation = 'own' | 'cause';
 
 export interface FoundState {
@@ -58,20 +65,23 @@ export const UNINDEXED =
   'some of their messages were stored before the contract named a user: the state, memories and other messages that these produced cannot be found';
 
 export class UserData {
-  /** It grows by the envelopes that name the user and never became a message. */
+  /** The ids of the user's messages. Scanning adds those of envelopes that name the user but are not in the index. */
   readonly ids: Set<string>;
-  /** Set by `rows`: messages of the user were stored before their contract named a user, so the index lacks what they caused. */
+  /**
+   * Set by `rows` if messages of the user were stored before their contract named a user, so that the index lacks what they
+   * caused.
+   */
   hasUnindexed = false;
   readonly #store: ErasableStore;
   readonly #subject: Subject;
   readonly #fields: Readonly<Record<string, string>>;
   readonly #causes: ReadonlySet<string>;
   readonly #states: ReadonlySet<string>;
-  /** By owner. */
+  /** Caches, by owner, whether a state is linked to the user. */
   readonly #isLinked = new Map<string, boolean>();
   readonly #mentioned: Set<string>;
 
-  /** `fields`: by contract type, the field that names the user. */
+  /** `fields` maps a contract type to the field that names the user. */
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
     [this.#store, this.#subject, this.#fields] = [store, subject, fields];
     this.ids = new Set(subject.message);
@@ -80,7 +90,7 @@ export class UserData {
     this.#mentioned = new Set([...subject.message, ...subject.cause]);
   }
 
-  /** The key in the index by which an erasure remembers `hasUnindexed`. */
+  /** The key of the index record with which an erasure persists `hasUnindexed`. */
   get unindexedMark(): string {
     return `unindexed/${this.#subject.user}`;
   }
@@ -95,7 +105,8 @@ export class UserData {
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables)
       for await (const write of recordsOf(this.#store, table)) {
-        // Only the host's records can name the user without the id of a known message. Searching is cheaper than parsing.
+        // Skip a flow record that mentions no known id, since a text search is cheaper than parsing. Only the host's records can
+        // name the user without such an id.
         if (write.room === FLOW_ROOM && this.#mentioned.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
         const relation = this.relationOf({ write, index: 0 });
         if (relation !== null) yield [write, relation];
@@ -109,7 +120,7 @@ export class UserData {
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
   }
 
-  /** Whether messages of other users, or of none, have written a state too. */
+  /** Whether a state was also written by messages of other users, or by messages without a user. */
   async isShared(ownerHash: string): Promise<boolean> {
     const writers = await this.#store.records({ room: FLOW_ROOM, table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 });
     return writers.some(({ key }) => !key.endsWith(this.#subject.user));
@@ -119,7 +130,7 @@ export class UserData {
     return isKeyedByUser(owner, this.#subject.user) || !(await this.isShared(hashOfOwner(owner)));
   }
 
-  /** The rows of the journal that hold something of the user. */
+  /** The rows of the journal that contain data of the user. */
   async *rows(): AsyncGenerator<JournalRow> {
     const { cipher } = this.#store;
     const mentions = mentionTest(this.#mentioned, [this.#subject.user]);
@@ -132,7 +143,7 @@ export class UserData {
       !bufferOf(writes).includes(INDEX_WRITE) && types.some((type) => bufferOf(inputs).includes(type));
     for await (const page of this.#store.journal())
       for (const row of page) {
-        // The ids in encrypted values cannot be seen.
+        // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch = cipher !== null || mentions(bufferOf(row.inputs)) || mentions(bufferOf(row.writes)) || hasState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const known = this.ids.size;
@@ -142,7 +153,10 @@ export class UserData {
       }
   }
 
-  /** Call it after `rows`. Of a cause, only the entries that quote an error or a result. */
+  /**
+   * The ledger entries about the user's messages. For a message that only caused theirs, just the entries that quote an error or
+   * a result. Call it after `rows`.
+   */
   async *entries(): AsyncGenerator<{
     readonly index: number;
     readonly header: Uint8Array;
@@ -160,7 +174,7 @@ export class UserData {
 
   relationOf(content: Content): Relation | null {
     if ('write' in content && this.#isState(content.write)) return 'own';
-    // A request to delete a state has its key.
+    // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
     const envelope = envelopeOf(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#names(envelope))

@@ -37,7 +37,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
   });
 }
 
-/** A history with such a call would be refused in every later turn. */
+/** Returns the name of a tool call that has no result. The model would reject a history with such a call in every later turn. */
 function findUnanswered(messages: readonly ModelMessage[]): string | undefined {
   const open = new Map<string, string>();
   for (const { content } of messages)

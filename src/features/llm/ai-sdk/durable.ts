@@ -1,4 +1,7 @@
-/** Makes the settings of an AI SDK call durable: its models, its tools and their approvals. */
+/**
+ * Adapts the AI SDK to a fleet's handlers: wraps the models, tools and approvals in a call's settings, so that each model or tool
+ * call is a durable step whose result is stored and not repeated.
+ */
 import type { LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
 import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall } from '../durable-calls.ts';
@@ -64,7 +67,8 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
     if (execute === undefined) return tool;
     const run = async (input: unknown, how: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
       const call: ToolCall = { id: how.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
-      // The caller has replaced `toolApproval`, or another tool calls this one.
+      // Authorize the call here if the approval hook has not: the caller has replaced `toolApproval`, or another tool calls this
+      // one.
       if (!authorized.delete(call.id + name)) {
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
@@ -113,7 +117,7 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   return wrap(settings) as S;
 }
 
-/** What the AI SDK would decide without Skein. */
+/** Evaluates the application's own approval settings, as the AI SDK would without Skein. */
 async function askApplication(own: ToolApproval, query: ApprovalQuery): Promise<ToolApprovalStatus> {
   if (typeof own === 'function') return await own(query);
   const { toolCall, tools, toolsContext, runtimeContext, messages } = query;
@@ -128,7 +132,7 @@ async function askApplication(own: ToolApproval, query: ApprovalQuery): Promise<
     : undefined;
 }
 
-/** A tool may yield preliminary outputs before its last. */
+/** Returns a tool's final output. A tool may yield preliminary outputs first. */
 async function last(returned: unknown): Promise<unknown> {
   if (typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !== 'function') return returned;
   let output: unknown;

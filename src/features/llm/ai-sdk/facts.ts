@@ -55,7 +55,7 @@ export async function learnFacts(
   const said = typeof conversation === 'string' ? conversation : conversation.flatMap(lineOf).join('\n');
   if (said.trim() === '') return [];
   const { time } = ctx.message;
-  // A new value often shares no word with the old one.
+  // Also recall without a query, because a new value of a fact often shares no word with the old one.
   const related = await ctx.recall({ text: said.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
   const known = new Map(
     [...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map(({ text, subject }) => [text, { text, subject }]),
@@ -94,6 +94,7 @@ function lineOf({ role, content }: ModelMessage): string[] {
   return parts.map((text) => `${role}: ${text}`);
 }
 
+/** A JSON Schema for an object with exactly these properties. */
 function closed(properties: object): object {
   return { type: 'object', properties, required: Object.keys(properties), additionalProperties: false };
 }

@@ -1,4 +1,7 @@
-/** An AI SDK model whose calls are steps. A step streams from the provider, and stores the whole response without its request. */
+/**
+ * Wraps an AI SDK model so that each call is a durable step. The step streams from the provider, and stores the whole response
+ * without its request.
+ */
 import type { LanguageModel, wrapLanguageModel } from 'ai';
 import { messageOf } from '../../../core/kernel/index.ts';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
@@ -19,7 +22,7 @@ export function durableModel(calls: DurableCalls, given: LanguageModel): Languag
       messages: params.prompt,
       signal: params.abortSignal,
       async run(attempt) {
-        // Only a whole response says which part of its text is the structured output.
+        // Structured output is not streamed, because only a whole response shows which part of its text is that output.
         const read = calls.streams && params.responseFormat?.type !== 'json' ? readStream : readWhole;
         const { request: _, response = {}, ...output } = await read(model, { ...params, abortSignal: attempt.signal }, attempt);
         const { body: _body, headers: _headers, ...metadata } = response;
@@ -105,7 +108,10 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
   return { content, warnings, response, ...end! };
 }
 
-/** Tool calls are written when they are authorized, because only then has their input been validated. */
+/**
+ * The stream chunks for a part of a response. Tool calls are written later, when they are authorized, because only then has their
+ * input been validated.
+ */
 function chunksOf(part: Content): (string | object)[] {
   if (part.type === 'text') return [part.text];
   if (part.type === 'reasoning') return [{ type: 'reasoning-delta', delta: part.text }];

@@ -1,4 +1,4 @@
-/** The application's copy of the AI SDK. */
+/** Loads the application's own copy of the AI SDK (the package `ai`) on first use. */
 import type * as Sdk from 'ai';
 import { installedSdk } from '../installed-sdk.ts';
 

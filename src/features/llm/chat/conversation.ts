@@ -1,4 +1,7 @@
-/** One user's chat, as seen from outside the fleet. Its turns are the messages that have its key as an attribute. */
+/**
+ * One user's chat with a chat agent, as the HTTP handler sees it from outside the fleet. Each turn is one message of the fleet,
+ * found by the chat's key in its attributes, and the answer is that message's stream.
+ */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -43,8 +46,8 @@ export class Conversation {
   }
 
   /**
-   * Stops the open turn and starts another, unless the message is a repeat: then it returns the id of its first turn. An `edit` and a
-   * `regenerate` take the place of the earlier turn with this `messageId`, and of all later ones.
+   * Cancels the open turn, starts a new one and returns its id. For a repeated message it returns the id of the existing turn
+   * instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
    */
   async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
     const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
@@ -73,12 +76,12 @@ export class Conversation {
     return turn !== undefined && (await this.fleet.cancel(turn.id));
   }
 
-  /** The id of the fleet's request for an approval that a tool of this turn has asked its user for, if it is open. */
+  /** Maps the id of a tool approval in this turn to the id of the fleet's approval request, if that is open. */
   async requestFor(turnId: string, approvalId: string): Promise<string | undefined> {
     return (await this.fleet.approvals()).find((request) => isRequestOf(request, turnId, approvalId))?.id;
   }
 
-  /** False if that approval is not open. */
+  /** Approves or rejects a tool call. Returns false if that approval is not open. */
   async decide(turnId: string, approvalId: string, approved: boolean, comment: string | undefined): Promise<boolean> {
     const id = await this.requestFor(turnId, approvalId);
     if (id === undefined) return false;
@@ -88,7 +91,7 @@ export class Conversation {
       await this.fleet[approved ? 'approve' : 'reject'](id, { by, ...(comment !== undefined && { comment }) });
       return true;
     } catch (error) {
-      if ((await this.requestFor(turnId, approvalId)) === undefined) return false; // somebody else was faster
+      if ((await this.requestFor(turnId, approvalId)) === undefined) return false; // a concurrent request has decided it
       throw error;
     }
   }
@@ -112,7 +115,7 @@ export class Conversation {
     return messages;
   }
 
-  /** Newest first. */
+  /** Yields the chat's turns, newest first. */
   async *#turns(limit: number): AsyncGenerator<TurnInfo> {
     let cursor: string | undefined;
     do {
@@ -137,7 +140,7 @@ export class Conversation {
     ];
   }
 
-  /** Undefined if the turn has not started. */
+  /** The user's text of an open turn, or undefined if the turn has not started. */
   async #promptOf({ id, state }: TurnInfo): Promise<string | undefined> {
     const signal = state === 'queued' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
     try {
@@ -149,7 +152,7 @@ export class Conversation {
     return undefined;
   }
 
-  /** Waits for the end of the turn. */
+  /** Waits for the end of a turn, and returns the user's text and the answer's chunks. */
   async read(id: string): Promise<{ text: string | undefined; chunks: UiChunk[]; state: EndState }> {
     let kept: { readonly part: number; readonly data: unknown }[] = [];
     let state: EndState = 'failed';
@@ -162,13 +165,14 @@ export class Conversation {
     return { text: (kept.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
   }
 
-  /** Null if the turn has completed after all. */
+  /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
     const { text, chunks, state } = await this.read(turn.id);
     const parts = partsOf(chunks);
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
-    // A text that the model has refused, for example as too long, would make every later turn fail too.
+    // Leave out a turn that failed without calling a tool. If the model rejected its text, for example as too long, every later
+    // turn would fail too.
     if (text === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
     const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
     return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };
@@ -183,7 +187,10 @@ function isPrompt(data: unknown): boolean {
   return (data as UiChunk | null)?.type === 'user';
 }
 
-/** A tool's output is left out: it is not the assistant's text, and its size may be why the turn failed. */
+/**
+ * Summarizes one part of an answer. A tool's output is left out: it is not the assistant's text, and its size may be why the turn
+ * failed.
+ */
 function summarizePart({ type, text, toolName = type.slice('tool-'.length), toolCallId, input, state }: UiPart): string[] {
   if (toolCallId === undefined) return type === 'text' ? [text!] : [];
   const outcome = { 'output-available': 'has run', 'output-denied': 'was denied' }[state!] ?? 'has not finished';

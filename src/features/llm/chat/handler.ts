@@ -94,7 +94,7 @@ async function route(request: Request, open: (chatId: unknown) => Conversation):
   return reply({ decided: true });
 }
 
-/** Only the last message counts: the history is the agent's, so a page cannot forge it. */
+/** Handles a posted message. Only the last one in the body is used: the agent stores the history, so a page cannot forge it. */
 async function submit(conversation: Conversation, body: Fields): Promise<Response> {
   const { id, role, parts: given } = fieldsOf(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
   if (!Array.isArray(given)) throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
@@ -129,7 +129,7 @@ async function decide(
   return { turnId, approvalId, isDecided: await conversation.decide(turnId, approvalId, approved, reason.toWellFormed()) };
 }
 
-/** Another site cannot post this content type without the server's consent. */
+/** Reads a JSON body. Requiring this content type prevents CSRF, because another site cannot send it without a CORS preflight. */
 async function readBody(request: Request): Promise<Fields> {
   if (!/^application\/json\s*(?:;|$)/i.test(request.headers.get('content-type') ?? ''))
     throw new BadRequest('the content type must be application/json', 415);

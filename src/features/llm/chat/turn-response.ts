@@ -1,4 +1,7 @@
-/** The answer of one turn as server-sent events. The response ends with the turn, or where the user has to approve a tool call. */
+/**
+ * Streams the answer of one chat turn to the browser as server-sent events. The response ends with the turn, or where the user
+ * has to approve a tool call.
+ */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Conversation } from './conversation.ts';
 import { type UiChunk, UiChunks } from './ui-chunks.ts';
@@ -18,7 +21,7 @@ const encoder = new TextEncoder();
 
 export interface TurnReading {
   readonly turnId: string;
-  /** The approval at which the page's last response has ended. It gets only what follows. */
+  /** The id of the approval at which the page's previous response ended. Only what follows it is sent. */
   readonly after?: string;
 }
 
@@ -55,7 +58,10 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
   return new Response(body, { headers: HEADERS });
 }
 
-/** Each read has all events that are ready in one turn of the event loop, because a write to a socket costs far more than an event. */
+/**
+ * Returns a function that reads all events that are ready in one turn of the event loop, because a write to a socket costs far
+ * more than an event.
+ */
 function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readonly text: string; readonly isLast: boolean }> {
   let [text, isLast] = ['', false];
   let next: Promise<void> | null = null;
@@ -66,7 +72,7 @@ function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readon
       next = null;
       if (!isLast && text.length < READ_AHEAD_CHARS) void readAhead();
     });
-    next.catch(() => {}); // the next read throws it
+    next.catch(() => {}); // avoids an unhandled rejection; the next read throws it
     return next;
   };
   return async () => {
@@ -78,7 +84,7 @@ function eventReader(batches: AsyncGenerator<UiChunk[]>): () => Promise<{ readon
   };
 }
 
-/** Without what was discarded, so that it also works after any kind of retry. */
+/** Sends a finished turn at once, without the chunks that retries have discarded. */
 async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): AsyncGenerator<UiChunk[]> {
   yield [{ type: 'start', messageId: turnId }, ...(await conversation.read(turnId)).chunks];
 }
@@ -99,7 +105,7 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     const last = chunks.at(-1);
     const asked = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
     next = events.next();
-    next.catch(() => {}); // the reader may leave before it is awaited
+    next.catch(() => {}); // avoids an unhandled rejection if the reader leaves first
     if (isSkipping) isSkipping = asked !== after;
     else if (asked !== undefined) {
       const isWaiting = await waitsForUser(() => conversation.requestFor(turnId, asked), next);
@@ -110,7 +116,10 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
   /* oxlint-enable no-await-in-loop */
 }
 
-/** The chunk is written before the request is stored, and the policy may deny the call or ask an operator first. */
+/**
+ * Whether a tool call really waits for the user. Its approval chunk is written before the request is stored, and the policy may
+ * deny the call or ask an operator first, so this polls until the request exists or the stream continues.
+ */
 async function waitsForUser(findRequest: () => Promise<unknown>, nextEvent: Promise<unknown>): Promise<boolean> {
   const hasMoved = nextEvent.then(() => true);
   /* oxlint-disable no-await-in-loop -- polling */

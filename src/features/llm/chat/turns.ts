@@ -1,4 +1,7 @@
-/** A chat agent for any SDK: one message is one turn, and the conversation is the state of its ordering key. */
+/**
+ * Defines a chat agent, independently of the model SDK. Each message is one turn, and the history is the agent's state for the
+ * chat's ordering key.
+ */
 import { Type } from 'typebox';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract } from '../../../core/protocol/index.ts';
@@ -6,7 +9,7 @@ import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 
-// A turn mostly waits for its model. Running turns count as part of the queue.
+// High defaults, because a turn mostly waits for its model. `waitingMax` also counts the running turns.
 const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
 
 /** One message to a chat agent. */
@@ -15,7 +18,7 @@ export interface ChatMessage {
   readonly chat: string;
   /** What the user says. */
   readonly text: string;
-  /** Who says it, and whose memory the turn uses. `chatHandler` sets it to what its `user` function returned. */
+  /** The id of the user, whose memory the turn uses. `chatHandler` sets it to what its `user` function returned. */
   readonly user?: string;
   /** @internal The page's id of the user's message. */
   readonly messageId?: string;
@@ -27,13 +30,13 @@ export interface ChatMessage {
 
 export interface UnfinishedTurn extends Pick<ChatMessage, 'messageId' | 'replaces'> {
   readonly id: string;
-  /** The user's text and a summary of the answer, unless the model need not know of the turn. */
+  /** The user's text and a summary of the answer. Absent if the turn is left out of the model's history. */
   readonly exchange?: { readonly text: string; readonly answer: string };
 }
 
 /** An agent that holds conversations. */
 export interface ChatAgent extends Agent {
-  /** What it offers. The result is the text of its last model call. */
+  /** The contract that it offers. The result is the text of its last model call. */
   readonly contract: Contract<ChatMessage, string>;
 }
 
@@ -102,7 +105,7 @@ export function defineChat<Item, O extends DurableOptions>(
   const defined = agent(name, definition, async (message, ctx) => {
     const turns = [...ctx.state];
     const begin = (id: string, { messageId, replaces }: Pick<ChatMessage, 'messageId' | 'replaces'>, items: Item[]): void => {
-      // A retried dead letter is there already, as an unfinished turn, and must not remove the turns since then.
+      // A retried dead letter is already in the history as an unfinished turn, and must not remove the turns that followed it.
       const from =
         replaces !== true || turns.some((turn) => turn.id === id) ? -1 : turns.findIndex((turn) => turn.messageId === messageId);
       if (from >= 0) turns.length = from;
@@ -116,7 +119,7 @@ export function defineChat<Item, O extends DurableOptions>(
     void ctx.write({ type: 'user', text: message.text });
     const history = turns.flatMap((turn) => turn.items);
     const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(own) as O);
-    // As plain JSON, so that the next state differs from this one only at its end.
+    // Convert the items to plain JSON, so that the next state differs from the stored one only at its end.
     items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));
     ctx.setState(turns);
     return answer.text;

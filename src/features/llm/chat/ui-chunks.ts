@@ -1,4 +1,7 @@
-/** Turns a chat turn's stream into the AI SDK's UI message protocol (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol). */
+/**
+ * Converts the stream of a chat turn (text, tool events, and discards after retries) into the AI SDK's UI message protocol
+ * (https://ai-sdk.dev/docs/ai-sdk-ui/stream-protocol). A part of the stream is what one durable step has written.
+ */
 
 export interface UiChunk {
   readonly type: string;
@@ -14,19 +17,21 @@ export interface UiChunk {
 
 export type EndState = 'completed' | 'failed' | 'cancelled';
 
-/** The cause is in the dead letter. It may name a key or an internal address, so a page does not get it. */
+/**
+ * The only error text that a page gets. The real cause may contain a key or an internal address, so it stays in the dead letter.
+ */
 export const FAILED_TEXT = 'The answer failed.';
 
-/** One instance reads one stream from its start. */
+/** A stateful converter. Each instance reads one stream from its start. */
 export class UiChunks {
-  /** The text or reasoning that further deltas extend. */
+  /** The open text or reasoning block, which further deltas extend. */
   #block: { readonly kind: string; readonly id: string } | null = null;
   #blocks = 0;
-  /** The part of the stream that has started the current step. */
+  /** The part of the stream that started the current model step. */
   #stepPart: number | null = null;
   #isReset = false;
   readonly #finishedParts = new Set<number>();
-  /** The calls without an output, and whether each has had an approval request. */
+  /** The tool calls without an output, and whether each has had an approval request. */
   readonly #openCalls = new Map<string, boolean>();
 
   chunk(data: unknown, part = 0): UiChunk[] {
@@ -52,7 +57,10 @@ export class UiChunks {
     return [...before, chunk];
   }
 
-  /** Null if the protocol cannot take that part back, which only an operator's retry from an earlier step asks for. */
+  /**
+   * Retracts a part of the stream that is being retried. Returns null if the protocol cannot retract it, which happens only when
+   * an operator retries from an earlier step.
+   */
   discard(part: number | null): UiChunk[] | null {
     if (part === null || this.#finishedParts.has(part)) return this.#stepPart === null ? [] : null;
     if (part !== this.#stepPart) return [];
@@ -86,7 +94,9 @@ export class UiChunks {
     return block === null ? [] : [{ type: `${block.kind}-end`, id: block.id }];
   }
 
-  /** `useChat` sends a decision only when no other call of the step is undecided. */
+  /**
+   * Marks the step's other open tool calls as approved, because `useChat` sends a decision only when no other call is undecided.
+   */
   #allowOthers(): UiChunk[] {
     return [...this.#openCalls].flatMap(([toolCallId, isAsked]) => {
       if (isAsked) return [];

@@ -53,7 +53,7 @@ export async function durableRun<A extends AnyAgent>(
   const { context, maxTurns, runner: config = {}, ...others } = options;
   const calls = new DurableCalls('durableRun', ctx, others);
   const agents = new Map<AnyAgent, AnyAgent>();
-  /** By the id of the call: what the tool's own `needsApproval` has answered. */
+  /** What the tool's own `needsApproval` returned, by call id. */
   const needsApproval = new Map<string, boolean>();
 
   const wrapModel = (model: string | Model, name: string): string | Model =>
@@ -110,7 +110,8 @@ export async function durableRun<A extends AnyAgent>(
   while (result.interruptions.length > 0) {
     for (const item of result.interruptions) {
       const call = callOf(item);
-      // The SDK does not ask the tool about arguments that are no object, and a hosted tool interrupts only for approval.
+      // No recorded answer means that approval is needed. The SDK skips `needsApproval` for arguments that are not an object, and
+      // a hosted tool interrupts only for approval.
       const approval = needsApproval.get(call.id) === false ? undefined : `The tool ${call.name} needs approval`;
       needsApproval.delete(call.id);
       const verdict = call.input === INVALID ? INVALID_ARGUMENTS : await calls.authorize(call, { approval });

@@ -1,4 +1,7 @@
-/** A model of the OpenAI Agents SDK whose calls are steps. A step streams from the provider, and stores the response's items. */
+/**
+ * Wraps a model of the OpenAI Agents SDK so that each call is a durable step. The step streams from the provider, and stores the
+ * response's items.
+ */
 import type { Model, ModelRequest, ModelResponse } from '@openai/agents';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
 import { sdk } from './sdk.ts';
@@ -47,7 +50,8 @@ export function durableModel(calls: DurableCalls, model: Model, name: string): M
 
 async function readStream(model: Model, request: ModelRequest, attempt: ModelAttempt, name: string): Promise<Response> {
   let response: Response | undefined;
-  // The SDK completes a Chat Completions response whose stream has ended early, without a finish reason.
+  // Track the finish reason, because the SDK reports a Chat Completions response as done even if its stream ended early without
+  // one.
   let isFinished: boolean | undefined;
   for await (const event of model.getStreamedResponse(request)) {
     if (event.type === 'output_text_delta') await attempt.write(event.delta);
