@@ -31,7 +31,7 @@ export interface RunnerOptions {
   readonly warn: (detail: string) => void;
 }
 
-/** One run of an action. `seats` has the state of each member, and `staged` caches the members that will commit at T. */
+/** One run of an action, with the state of each member. `staged` caches the members that will commit at T. */
 interface Run {
   readonly operation: HostOperation;
   readonly payload: unknown;
