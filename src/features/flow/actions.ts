@@ -20,9 +20,11 @@ export interface ActionContext {
     detail: string,
     type?: 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH',
   ) => never;
-  /** Aborted when the member will not commit, and when its time is up. */
+  /** Aborted when the member will not commit, or when it exceeds its time limit. */
   readonly signal: AbortSignal;
-  /** Counts tokens and cost against the fleet's budget, and against those of the handler that asked, if one did. */
+  /**
+   * Counts tokens and cost against the fleet's budget, and against the budgets of the handler that requested the action, if any.
+   */
   readonly spend: (spend: SpendReport) => void;
 }
 
@@ -52,6 +54,7 @@ export interface ActingOptions<A extends readonly Contract[] = readonly Contract
   readonly scopes?: readonly string[];
 }
 
+/** The options and handlers of an acting agent, as its fleet receives them. */
 export interface Acting extends ActingOptions {
   readonly handlers: ActionHandlers;
 }

@@ -1,4 +1,10 @@
-/** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
+/**
+ * Runs the handlers of a flow's agents as activities of the host. Each activity calls one handler, batches its requests to the
+ * flow actor, and passes it the committed entries of its step log.
+ *
+ * An item is one message at one agent, with the key `<agent>/<message id>`. A run is one call of the handler for an item. The
+ * host reloads the actor from its records after a failed commit, and runs that are in flight can outlive that.
+ */
 import { once } from 'node:events';
 import { host } from '../../core/contracts/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
@@ -39,13 +45,13 @@ import { RunTrace } from './tracing.ts';
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
 const KEPT_HANDLERS_MAX = 1_024;
-/** Commits that held only an item's own writes and were refused, before it is a dead letter. */
+/** An item becomes a dead letter once the store has rejected this many commits that contained only that item's writes. */
 const REFUSALS_MAX = 2;
-const ISOLATING_MS = 15_000; // longer than the host commits one input at a time
+const ISOLATING_MS = 15_000; // longer than the host keeps committing one input at a time after a rejection
 
 export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
 
-/** An agent with its plan within one flow. */
+/** An agent's handler, with its plan (contracts and limits) as resolved for one flow. */
 export interface PlannedAgent {
   readonly plan: FlowAgent;
   readonly run: Agent['run'];
@@ -58,7 +64,7 @@ interface Batch {
 }
 
 interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
-  /** That of the whole flow. */
+  /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   readonly isHeld?: (() => boolean) | undefined;
@@ -80,21 +86,23 @@ export class FlowActivities {
   readonly #isolate: Hooks['isolate'];
   readonly #isHeld: Hooks['isHeld'];
   readonly #releases = new Map<string, Release>();
-  /** By item: the run that was in flight when the actor was loaded. */
+  /** By item key: the number of the run that was in flight when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
-  /** By item. */
+  /** By item key: the callback that receives new entries of the item's step log. */
   readonly #listeners = new PassingMap<string, Listener>();
-  /** Running items that were cancelled. */
+  /** The keys of the running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
-  /** By item: suspended handlers with a long step log, which would be slow to replay. The oldest come first. */
+  /** By item key, oldest first: suspended handlers that stay in memory because their long step log would be slow to replay. */
   readonly #kept = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
-  /** By item: see `FlowServices.unstored`. A step whose commit failed is stored again instead of run again. */
+  /**
+   * By item key: step results that the store has not confirmed. A step whose commit failed is stored again instead of run again.
+   */
   readonly #unstored = new PassingMap<string, Map<string, string | null>>();
-  /** By item: the errors of the commits that the store has refused. */
+  /** By item key: the error messages of the commits that the store has rejected. */
   readonly #refusals = new Map<string, string[]>();
   readonly #writers: StreamWriters;
-  /** By item: the newest run. One that has outlived a reload or its timeout may still be running beside it. */
+  /** By item key: the newest run. An older run that has outlived a reload or its timeout may still be executing beside it. */
   readonly #newest = new PassingMap<string, { isNewest: boolean }>();
   #loads = 0;
   #isolatesUntil = 0;
@@ -159,14 +167,14 @@ export class FlowActivities {
     }
   }
 
-  /** The store has refused a commit. `input` is its only one, if that is known. */
+  /** Called when the store has rejected a commit. `input` is set if the commit is known to have contained only that input. */
   onRefused(error: Error, input: RefusedInput | null): void {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
     const key = input !== null && 'key' in input && input.room === FLOW_ROOM ? input.key : undefined;
     if (key !== undefined) this.#refusals.set(key, [...(this.#refusals.get(key) ?? []), error.message]);
   }
 
-  /** The flow has ended, so nothing more can be written. */
+  /** Closes the stream writers. Call it when the flow has ended. */
   end(): void {
     this.#writers.close();
   }
@@ -209,7 +217,8 @@ export class FlowActivities {
         follow: (receive) => {
           listener = inOrder(receive);
           this.#listeners.set(key, listener);
-          // What an earlier run has written may have reached the log after this one was started.
+          // An earlier run's stream writer may have appended log entries since this run was started, so read the log in that case
+          // too.
           return payload.hasSteps === true || this.#writers.find(key) !== undefined ? this.#readLog(key, listener) : null;
         },
       };
@@ -232,7 +241,8 @@ export class FlowActivities {
         const { running } = await this.#isolate(async () => {
           io.signal.throwIfAborted();
           const started = start();
-          // A handler that ignores its signal keeps its slot, but not the turn that other partitions wait for.
+          // A handler that ignores its abort signal keeps its concurrency slot, but must give up the isolation lock, which other
+          // partitions wait for.
           await Promise.race([started.catch(() => {}), once(io.signal, 'abort')]);
           return { running: started };
         });
@@ -246,7 +256,7 @@ export class FlowActivities {
   }
 
   #keep(key: string, handler: SuspendedRun, listener: Listener): void {
-    if (this.#inherited.has(key)) return; // it has missed entries
+    if (this.#inherited.has(key)) return; // the handler has missed log entries during a reload
     this.#kept.set(key, { handler, listener });
     if (this.#kept.size > KEPT_HANDLERS_MAX) this.#kept.delete(this.#kept.keys().next().value!);
   }
@@ -260,7 +270,10 @@ export class FlowActivities {
     };
   }
 
-  /** Tells the actor of dead letters that were dropped or evicted, also while the flow was closed, so that it deletes their steps. */
+  /**
+   * Tells the actor which dead letters were dropped or evicted, even while the flow was closed, so that it deletes their step
+   * logs.
+   */
   #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
     const isLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ROOM;
     let gone: string[];
@@ -272,7 +285,7 @@ export class FlowActivities {
         .filter((id) => !letters.has(`own/${id}`));
     } else
       gone = writes.filter((write) => write.value === null && isLetter(write)).map(({ key }) => key.slice(key.indexOf('/') + 1));
-    // After a failure, the next load finds them again.
+    // A failure can be ignored, because the next load finds these dead letters again.
     for (const letter of gone) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
   }
 
@@ -281,9 +294,13 @@ export class FlowActivities {
       listener(parseStepKey(key)[1], value as unknown as StepEntry);
   }
 
-  /** Handlers that one commit has woken make their next requests together, so those share an input. */
+  /**
+   * Adds a request to the current batch. Handlers that one commit woke make their next requests together, so these share one
+   * actor input.
+   */
   #send(report: Report, chars: number): Promise<void> {
-    // While the store refuses something, an input holds the requests of one item, so that a refusal names it.
+    // Shortly after a rejected commit, a batch contains the requests of only one item, so that the next rejection identifies the
+    // item.
     if (this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil)
       this.#flush();
     if (this.#batch === null) {
@@ -304,13 +321,19 @@ export class FlowActivities {
   };
 }
 
-/** The store's own words may quote what it refuses, so the dead letter has them in ASCII. */
+/**
+ * The error for an item whose writes the store rejects. The store's message may quote the offending data, so it is reduced to
+ * printable ASCII, which the dead letter can store.
+ */
 function refusedBy(message: string): ActivityError {
   const detail = message.replaceAll(/[^ -~]/g, '?');
   return new ActivityError(`the store refuses a result, the state or an output of this message: ${detail}`, { retryable: false });
 }
 
-/** Entries come from a read and from commits, which may overlap or overtake each other. */
+/**
+ * Wraps `receive` so that it gets each log entry once and in order. Entries come both from a read and from commits, which may
+ * overlap or overtake each other.
+ */
 function inOrder(receive: (entry: StepEntry) => void): Listener {
   let early: Map<number, StepEntry> | null = null;
   let next = 0;
@@ -324,6 +347,7 @@ function inOrder(receive: (entry: StepEntry) => void): Listener {
   };
 }
 
+/** Why a handler cannot call this contract, or null if it can. */
 function findUncallable({ type, hash, risk }: Contract, offered: Contract | undefined): string | null {
   if (offered === undefined) return `no agent offers ${type}: add it to the "offers" of one`;
   if (offered.hash !== hash) return `${type} differs from the contract that is offered: use the same definition`;

@@ -1,4 +1,4 @@
-/** Backpressure for `send`: admits callers in arrival order while the queues have capacity. */
+/** Backpressure for a flow's `send`: admits callers in arrival order while the agents' queues have capacity. */
 
 const CREDIT_MAX = 2_048; // more would overflow the host's inbox, whose retries change the order
 
@@ -8,10 +8,10 @@ export class Admission {
   readonly #waiting: { readonly enter: () => void; readonly reject: (error: unknown) => void }[] = [];
   /** What is left of the last known capacity, so that most callers need no query. */
   #credit = 0;
-  /** Admitted, but possibly not queued yet. */
+  /** The number of sends that were admitted, but may not have reached their queue yet. */
   #passing = 0;
   #isPolling = false;
-  /** Ends the pause of `#poll`. A duplicate or a refused input frees its place without a commit. */
+  /** Wakes `#poll` early. A duplicate or rejected input frees its capacity without causing a commit. */
   #wake: (() => void) | null = null;
 
   constructor(capacity: () => Promise<number>, nextCommit: () => Promise<void>) {
@@ -19,6 +19,7 @@ export class Admission {
     this.#nextCommit = nextCommit;
   }
 
+  /** Calls `send` as soon as there is capacity. */
   pass<T>(send: () => Promise<T>): Promise<T> {
     if (this.#credit > 0) return this.#enter(send);
     return new Promise((resolve, reject) => {
@@ -52,7 +53,7 @@ export class Admission {
           this.#wake = resolve;
           void this.#nextCommit().then(resolve);
         });
-        const passing = this.#passing; // read before the query, whose answer waits for the disk
+        const passing = this.#passing; // read before the query, whose reply waits for a disk write
         // oxlint-disable-next-line no-await-in-loop -- polling
         this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - passing;
         for (const { enter } of this.#waiting.splice(0, Math.max(0, this.#credit))) enter();

@@ -38,7 +38,7 @@ export type { AgentContext, CallAllOptions, SignalOptions, Step, StepOptions, Tu
 export { GiveUp, NonRetryableError } from './failures.ts';
 
 const ASYNC_CONCURRENCY = 8;
-const SYNC_CONCURRENCY = 256; // only one call runs at a time; the results of the others are committed meanwhile
+const SYNC_CONCURRENCY = 256; // a synchronous handler runs one call at a time, while earlier results are being committed
 const WAITING_MAX = 1_024; // a few MB of records per agent
 const TIMEOUT_MS = 30_000;
 const RETRY = { baseMs: 100, capMs: 10_000, triesMax: 5 } as const;
@@ -46,7 +46,7 @@ const CANARY_SHARE_PERCENT = 5;
 const MAX_FAILURE_PERCENT = 1;
 const PERIOD_MS_MAX = 400 * 86_400_000;
 const INSTANCES_MAX = 100_000;
-export const SCOPES_MAX = 15; // an activity has 16, of which one names its agent
+export const SCOPES_MAX = 15; // an activity can have 16 halt scopes, and one of them names its agent
 
 type Contracts = readonly Contract[];
 /** Widens a literal type: a state that starts as 0 can later hold any number. */
@@ -81,7 +81,7 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly idempotent?: boolean;
   /** The maximum number of running handlers, in a cluster on each node. Default: 8 for an `async` function, 256 for any other. */
   readonly concurrency?: number;
-  /** The length of the agent's queue at which the agents before it pause. Default: 1,024. */
+  /** The length of the agent's queue at which upstream agents pause. Default: 1,024. */
   readonly waitingMax?: number;
   /** How long the handler may run without finishing an operation, in milliseconds, or `Infinity`. Durable waits do not count. Default: 30,000. */
   readonly timeoutMs?: number;
@@ -131,7 +131,7 @@ export interface CanaryOptions<H> {
   readonly handler: H;
   /** The percentage of messages that it starts with, chosen by ordering key: 1 to 50. Default: 5. */
   readonly share?: number;
-  /** The share grows once the step is known to fail at most this percentage of all messages. Default: 1. */
+  /** The share grows once the increase is known to fail at most this percentage of all messages. Default: 1. */
   readonly maxFailurePercent?: number;
   /** @deprecated Use `version`. */
   readonly edition?: string;
@@ -161,13 +161,13 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly outputs: O;
   /** The contracts that it can be called with. */
   readonly offers: F;
-  /** @internal */
+  /** @internal The `idempotent` option. */
   readonly isIdempotent: boolean;
   /** @internal Set for an acting agent. */
   readonly acting?: Acting;
-  /** @internal The labels that a node of a cluster has because of what this agent finds on it. */
+  /** @internal Inspects a cluster node, and returns the labels that the node gets as a result. */
   readonly nodeLabels?: () => Promise<Readonly<Record<string, string>>>;
-  /** @internal A node of a cluster calls it when it starts, and then periodically. */
+  /** @internal Removes what the agent's work has left on a cluster node. The node calls it at startup, and then periodically. */
   readonly tidyNode?: (node: NodeUpkeep) => Promise<void>;
   /** Its options with their defaults. Internal. */
   readonly plan: FlowAgent;
@@ -230,7 +230,7 @@ const RULES = {
   tries: aLimit,
 };
 
-/** The rule for the contract of an action. Nothing could approve a gated one. */
+/** The rule for the contract of an action. Gated contracts are rejected, because an action cannot wait for approval. */
 export const anAction: OptionRule = is.rule(
   'a contract from defineContract() that is not gated',
   (value) => isContract(value) && value.risk !== 'gated',
@@ -248,7 +248,7 @@ const ACTING_RULES = {
 const aCanary = is.shape<CanaryOptions<unknown>>({
   version: is.text,
   handler: is.required(is.function),
-  share: is.number(-Infinity), // the range is checked with the wiring of the flow
+  share: is.number(-Infinity), // the range is checked later, with the wiring of the flow
   maxFailurePercent: is.number(0, 100),
   edition: is.text,
   costMax: is.number(0, 100),
@@ -312,7 +312,10 @@ export function agent(
     : actingAgent(name, options as ActingOptions, handler as ActionHandlers);
 }
 
-/** In its fleet's flow it is an agent without inputs, which gives it a name, a status, a halt scope and a place in policies. */
+/**
+ * Builds an acting agent. In the fleet's flow it appears as an agent without inputs, which gives it a name, a status, a halt
+ * scope and an identity in policies.
+ */
 function actingAgent(name: string, options: ActingOptions, handlers: ActionHandlers): Agent {
   const owner = `acting agent ${name}`;
   checkOptions<ActingOptions>(owner, options, ACTING_RULES);
@@ -414,7 +417,10 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
   };
 }
 
-/** The stored id includes a hash of the handler's source, so that a corrected handler gets a new trial after a rollback. */
+/**
+ * The stored version id includes a hash of the handler's source, so that a corrected handler gets a new trial after a rollback.
+ * `costMax` is in failures per million messages.
+ */
 function canaryPlanOf(name: string, canary: Partial<CanaryOptions<unknown>>): NextEdition {
   const owner = `canary of agent ${name}`;
   const version = eitherName(owner, canary, 'version', 'edition');

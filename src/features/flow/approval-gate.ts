@@ -1,6 +1,9 @@
 /**
- * The policy gate of a flow. Before a handler starts it evaluates two requests, the start itself and the delivery of the message,
- * under the active policy and under the program's own. The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the start of the activity, and the
+ * delivery of its message. Both are checked against the host's active policy and against the restriction, which is an additional
+ * policy that the program supplies. The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ *
+ * The verdict `trim` allows a request with reduced values. System agents (`skein-...`) are agents that Skein adds to the flow.
  */
 import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governance/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
@@ -21,10 +24,10 @@ import type { FlowMessage } from './core/speech.ts';
 const ACTIVITY_PREFIX = 'flow.';
 const SYSTEM_PREFIX = 'skein-';
 
-/** How policies name the parts of one flow. */
+/** Translates the addresses of a flow and its agents into the principals and resources that policies use. */
 export class PolicyNames {
   readonly address: string;
-  /** The name of the fleet; null for a flow that keeps its host's addresses. */
+  /** The name of the fleet, or null for a plain flow, whose policies use the host's addresses. */
   readonly fleet: string | null;
   readonly #room: string;
 
@@ -34,7 +37,7 @@ export class PolicyNames {
     this.#room = `${address}/${FLOW_ROOM}`;
   }
 
-  /** The sender of inputs and the receiver of outputs. */
+  /** The principal for everything outside the flow: the sender of inputs and the receiver of outputs. */
   get outside(): string {
     return this.fleet === null ? this.address : `fleet:${this.fleet}`;
   }
@@ -44,7 +47,7 @@ export class PolicyNames {
     return this.fleet === null ? `${this.#room}/${name}` : `agent:${this.fleet}/${name}`;
   }
 
-  /** `subject` names the agent behind a gated message, whose source is the flow's actor. */
+  /** The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the agent. */
   sender(source: string, subject = ''): string {
     if (source === this.address) return this.outside;
     if (source === this.#room && subject !== '') return this.agent(subject);
@@ -58,12 +61,12 @@ export interface FlowGateOptions {
   /** The program's own policy. */
   readonly restriction: PolicyGate | null;
   readonly names: PolicyNames;
-  /** The contracts of the flow's messages. */
+  /** The contract types of the flow's messages. */
   readonly types: ReadonlySet<string>;
   readonly outputs: ReadonlySet<string>;
-  /** The whole value of a stored payload. */
+  /** Loads a stored payload, including the part that was moved to a blob. */
   readonly load: (stored: Json) => Json;
-  /** Why a decision does not count, or null. */
+  /** Returns why an approval decision is not authentic, or null if it is. */
   readonly findForgery: (decision: ApprovalDecision) => string | null;
 }
 
@@ -96,7 +99,10 @@ export class FlowGate implements Gate {
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
   }
 
-  /** Whether a policy objects to this output or tool call. If so it has to pass its system agent, where the verdict takes effect. */
+  /**
+   * Whether a policy would not simply allow this output or tool call. If so, the message is routed through a system agent, and
+   * the verdict takes effect when that agent's handler starts.
+   */
   objectsTo(agent: string, type: string, data: Json): boolean {
     const { names } = this.#options;
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
@@ -143,7 +149,10 @@ export class FlowGate implements Gate {
     return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
   }
 
-  /** A gated message that needs approval is admitted, and then waits before each of its receivers. */
+  /**
+   * Decides on a message with a gated contract. One that needs approval is admitted, and then waits in the queue of each
+   * receiver.
+   */
   #gated(action: Action): Decision {
     const { active, names, outputs, load } = this.#options;
     const isStored = blobOf(action.input) !== null;
@@ -167,7 +176,10 @@ export class FlowGate implements Gate {
       : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
   }
 
-  /** Outside a fleet only `@approval` policies see deliveries, so that no other policy changes its meaning. */
+  /**
+   * Evaluates the delivery of a message. In a plain flow only `@approval` policies apply to deliveries, so that other policies
+   * keep their meaning.
+   */
   #delivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
     type: string,
@@ -191,7 +203,8 @@ export class FlowGate implements Gate {
     const decisions: Decision[] = [];
     if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
     if (restriction?.appliesTo(scope) === true) decisions.push(restrict(restriction, request()));
-    // Only a gated message can be trimmed, and that happened when it was sent.
+    // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed, and that happens when it is
+    // sent.
     return decisions.map((one) =>
       one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one,
     );
@@ -202,14 +215,17 @@ function isSelective(gate: Gate): gate is SelectiveGate {
   return 'appliesTo' in gate;
 }
 
-/** These decisions are not recorded for `skein policy explain`, so a denial itself says which rule failed and why. */
+/**
+ * Evaluates the program's own policy. Its decisions are not recorded for `skein policy explain`, so a denial itself says which
+ * rule failed and why.
+ */
 function restrict(restriction: PolicyGate, action: PolicyAction): Decision {
   const { decision, errors } = restriction.explain(action);
   if (decision.verdict !== 'deny' || errors.length === 0) return decision;
   return { ...decision, policies: errors.map(({ policy, message }) => `${policy} (${message})`) };
 }
 
-/** Under the hash of the first decision, which is that of the active policy. */
+/** The strictest of the decisions. It carries the policy hash of `first`, which is the decision of the active policy. */
 function strictest(first: Decision, others: readonly Decision[]): Decision {
   let chosen = first;
   for (const other of others) if (SEVERITY[other.verdict] > SEVERITY[chosen.verdict]) chosen = other;

@@ -1,4 +1,7 @@
-/** Connects approvals and budgets to the host of a flow: its gate, its command socket, its metrics and `onApproval`. */
+/**
+ * Connects a flow's approvals to its host: wraps the policy gate, verifies and delivers operators' decisions, calls `onApproval`,
+ * and reports metrics for approvals and budgets.
+ */
 import { basename, dirname, join } from 'node:path';
 import { flow } from '../../core/contracts/index.ts';
 import type { PolicyGate } from '../../core/governance/index.ts';
@@ -22,6 +25,7 @@ export type { ApprovalRequest };
 
 const SIGNATURES_KEPT = 1000;
 
+/** The contracts of an agent: `takes` are its inputs and `says` its outputs. */
 interface AgentContracts {
   readonly name: string;
   readonly takes: readonly Contract[];
@@ -42,19 +46,22 @@ export interface ApprovalOptions {
   readonly restriction?: string | URL | undefined;
   /** The directory of the flow's host, if it is not the default one. */
   readonly directory?: string | undefined;
-  /** The blobs of a partition in a cluster. Those that the gate may read must also be in `blob-cache` of the host's directory. */
+  /**
+   * The blob store of a cluster partition. Blobs that the gate may read must also be cached in `blob-cache` in the host's
+   * directory.
+   */
   readonly clusterBlobs?: Blobs | undefined;
   readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
 }
 
 export interface ApprovalSetup {
   readonly wrapGate: (gate: Gate, home: string) => Gate;
-  /** Refuses a decision that no operator has signed, before it is journaled. */
+  /** Rejects a decision that no operator has signed, before it is journaled. */
   readonly screen: (envelope: Envelope) => Refusal | null;
   readonly commands: (say: OpenHost['say']) => HostCommands;
   readonly onCommitted: (writes: readonly RecordWrite[], loaded: boolean) => void;
   readonly gauges: () => Iterable<readonly [name: string, value: number]>;
-  /** Whether a message that the agent emitted is an output or a tool call that a policy objects to. */
+  /** Whether an emitted output or a tool call must be held for a policy verdict. */
   readonly holds: (agent: string, type: string, data: Json) => boolean;
   readonly pending: () => Promise<readonly ApprovalRequest[]>;
 }
@@ -69,7 +76,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const outputTypes = new Set(outputs.map(({ type }) => type));
   /** The undecided requests, by message id. */
   const waiting = new Map<string, ApprovalRecord>();
-  /** The signatures of the latest decisions. In a cluster, a decision whose answer was lost is sent again. */
+  /** The signatures of the latest decisions. In a cluster, a decision whose reply was lost is sent again. */
   const applied = new Set<string>();
   const accounts = new Map<string, BudgetStatus>();
   let gate: FlowGate | null = null;
@@ -94,7 +101,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     );
   };
   const notify = async (record: ApprovalRecord): Promise<void> => {
-    await Promise.resolve(); // outside the host's turn
+    await Promise.resolve(); // call back outside the host's turn
     await onApproval?.(await requestFor(record));
   };
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
@@ -168,7 +175,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   };
 }
 
-/** The gate of the fleet's own policy alone, or null if it has none. */
+/** A gate that evaluates only the fleet's own policy, or null if the fleet has none. */
 export function fleetRestriction(options: ApprovalOptions): PolicyGate | null {
   return restrictionOf(options, vocabularyOf(options, new PolicyNames(options.address, options.name)));
 }
@@ -180,6 +187,7 @@ function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocab
   return loaded.value;
 }
 
+/** The messages and handlers of the flow, against which the program's own policy is validated. */
 function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
   const agents = all
     .filter(({ name }) => names.agent(name) !== names.outside)

@@ -1,4 +1,7 @@
-/** Signs and verifies decisions about waiting messages. Those who may lift a halt in a state directory may also approve there. */
+/**
+ * Signs and verifies decisions about messages that wait for approval. Any operator who may lift a halt in a state directory may
+ * also approve messages there.
+ */
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { canonicalJson, hex, utf8 } from '../../core/kernel/index.ts';
@@ -11,8 +14,8 @@ import type { ApprovalDecision } from './core/approvals.ts';
 export type Approvers = HaltAuthority['signers'];
 
 /**
- * The operators of a state directory, or of the cluster that it follows. `own` becomes the only one if it has no halt record yet.
- * Throws `HaltRecordError`.
+ * Reads the operators of a state directory or, with `ofCluster`, of the cluster whose halts it follows. If there is no halt
+ * record yet, one is created with `own` as its only operator. Throws `HaltRecordError`.
  */
 export function readApprovers(home: string, own?: Operator, ofCluster = false): Approvers {
   const register = new HaltRegister({
@@ -31,7 +34,10 @@ export function approversOf({ signers }: HaltAuthority): Approvers {
   return signers.filter(({ role }) => role !== HALTS_ONLY);
 }
 
-/** `by` is the person, else the operator's role, or the login name for the default role, followed by the name of the key. */
+/**
+ * Signs a decision. Its `by` field is `<name> (<key name>)`, where the name is `person` if given, and otherwise the operator's
+ * role, or the login name if the role is the default `operator`.
+ */
 export function signDecision(
   terms: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
   operator: Operator,
@@ -46,7 +52,7 @@ export function signDecision(
   return { ...signed, signature: hex(operator.key.sign('approval', utf8(canonicalJson(signed)))) };
 }
 
-/** Why a well-formed decision does not count, or null if it does. Without `approvers` only the signature is checked. */
+/** Why a well-formed decision is not authentic, or null if it is. Without `approvers` only the signature is checked. */
 export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
   const { publicKey } = signed;
   if (

@@ -29,7 +29,7 @@ import { FLOW_REALM } from './inspect.ts';
 import { readPayloadSync } from './payloads.ts';
 
 export const COMMENT_CHARS_MAX = 2000;
-const BUSY_ATTEMPTS = 20; // a flow that is opening or closing holds its store and does not answer
+const BUSY_ATTEMPTS = 20; // a flow that is opening or closing has its store locked, but does not answer commands yet
 const BUSY_MS = 250;
 const REVIEW = 'skein review';
 
@@ -57,23 +57,23 @@ export interface ApprovalRequest {
   readonly requestedAt: number;
 }
 
-/** The requests of one flow that are still on record, decided or not. */
+/** The approval requests that one flow still stores, decided or not. */
 export interface FlowApprovals {
   readonly name: string;
   readonly address: string;
   readonly records: readonly ApprovalRecord[];
-  /** The whole value of a stored payload. Throws `StorageError` if its blob cannot be read. */
+  /** Loads a stored payload, including the part that was moved to a blob. Throws `StorageError` if the blob cannot be read. */
   load(stored: Json): Json;
   deliver(decision: ApprovalDecision): Promise<Outcome<Decided>>;
 }
 
-/** What a running flow does with it at once, or what a stopped one finds when it next opens. */
+/** A delivered decision. A running flow applies it at once, and a stopped flow when it next opens. */
 export interface Decided {
   readonly by: string;
   readonly applied: 'now' | 'on-next-start';
 }
 
-/** `data` is the whole data of the record's message. */
+/** Converts a stored record to its public form. `data` is the message's complete data, including any part in a blob. */
 export function requestOf(name: string, { id, hash, message, agents, reason, at }: ApprovalRecord, data: Json): ApprovalRequest {
   return {
     id,
@@ -105,7 +105,7 @@ export function waitingIn(flows: readonly (FlowApprovals | StoredApprovals)[]): 
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }
 
-/** Throws `StoreError`. */
+/** Reads the approval requests from a flow's database file. Throws `StoreError`. */
 export function readFlowApprovals(store: string): FlowApprovals & StoredApprovals {
   const {
     realm,
@@ -132,7 +132,9 @@ function payloadIn(store: string, stored: Json): Json {
   return readPayloadSync(join(dirname(store), 'blobs'), stored);
 }
 
-/** Every flow of the state directory, and why some stores cannot be read. */
+/**
+ * Reads the requests of every flow in the state directory. `unreadable` has an error message for each store that cannot be read.
+ */
 export function readApprovals(home: string): {
   readonly flows: readonly FlowApprovals[];
   readonly unreadable: readonly string[];
@@ -156,7 +158,7 @@ export interface DecisionOptions {
   readonly comment?: string;
   /** The file of an operator's key. Default: the key of the state directory. */
   readonly key?: string | null;
-  /** The person for whom a server signs. */
+  /** The person on whose behalf a server signs. */
   readonly person?: string;
 }
 
@@ -191,19 +193,19 @@ export function findApproval(
   return refuse('refused', `${id} is not waiting: it was already decided, or there is no such request`, unreadable, REVIEW);
 }
 
-/** Who may decide, and the key that signs unless another is named. */
+/** The operators who may decide (`approvers`), and the default signing key (`own`). */
 export interface Signers {
   readonly own: Operator;
   readonly approvers: Approvers;
 }
 
-/** Those of a state directory. Throws `KeysError` or `HaltRecordError`. */
+/** Opens the signers of a state directory. Throws `KeysError` or `HaltRecordError`. */
 export function signersOf(home: string): Signers {
   const own = openOperator(join(home, 'operator.seed'));
   return { own, approvers: readApprovers(home, own) };
 }
 
-/** Opens the key once, so that a passphrase is asked for once however many messages are decided. */
+/** Returns a function that signs and delivers decisions. The key is opened once, so that a passphrase is asked for only once. */
 export function openDecider(
   signers: () => Signers,
   decision: ApprovalDecision['decision'],
@@ -226,7 +228,7 @@ export function openDecider(
       );
     }
     const decider: Decider = async (flow, { id, message }) => {
-      // Computed again, so that the signature covers the data that was shown and not a stored claim about it.
+      // Recompute the hash instead of trusting the stored one, so that the signature covers the data that the operator saw.
       const hash = messageHash(flow.address, message);
       if (approvalId(hash) !== id)
         return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
@@ -240,6 +242,7 @@ export function openDecider(
   }
 }
 
+/** Sends a decision to the running flow, or writes it to the store if the flow is stopped. */
 async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<Decided>> {
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
@@ -252,7 +255,7 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
         ({ room, table, key }) => room === FLOW_ROOM && table === APPROVAL_TABLE && key === decision.message,
       );
       const record = stored === undefined ? undefined : (JSON.parse(stored.value) as ApprovalRecord);
-      // The flow may have stored this very decision and died before it answered.
+      // The flow may have stored this very decision and exited before it replied.
       if (record?.decision?.signature === decision.signature) return null;
       problem = findUndecidable(record, decision);
       if (stored === undefined || record === undefined || problem !== null) return null;

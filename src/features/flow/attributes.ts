@@ -19,7 +19,11 @@ export const someAttributes: OptionRule = is.rule(
     isPlainObject(value) && Object.entries(value).every(([name, one]) => NAME.test(name) && (one == null || isValue(one))),
 );
 
-/** @throws InvalidOptionError */
+/**
+ * Returns `before` with the changes applied. `owner` names the calling function in errors.
+ *
+ * @throws InvalidOptionError if an attribute is invalid, or there are too many.
+ */
 export function changeAttributes(owner: string, before: Attributes, changes: AttributeChanges): Attributes {
   checkArgument(owner, 'attributes', changes, someAttributes);
   const given = Object.entries(changes).filter(([, value]) => value !== undefined);

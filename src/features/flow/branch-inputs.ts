@@ -1,9 +1,14 @@
 /**
- * Notices when the branches of a `Promise.all` have swapped their work, as workers do that take items from one queue after I/O outside
- * steps. Their operations look exactly like those of a `map` over the items, so only the values that each uses can tell. Hashes of
- * those are stored before it starts. Values may differ in a later run, as fresh tokens and stock levels do. They are swapped if one has
- * moved to another branch, and all that the variable had before are still there. Steps that start in another order, and that no visible
- * value tells apart, count as swapped if they use `this`, which cannot be read.
+ * Detects when the branches of a `Promise.all` in a replayed handler have swapped their work, so that they would receive each
+ * other's stored step results. This happens when workers take items from a shared queue after I/O outside steps.
+ *
+ * Such operations look exactly like those of a `map` over the items, so only the values that they use reveal a swap. Before an
+ * operation starts, it is "announced": hashes of its captured variables are stored in the step log. Values may legitimately
+ * differ in a later run (a fresh token, a stock level). A swap is therefore reported only if a value has moved to another branch,
+ * and all earlier values of that variable are still present.
+ *
+ * A function's `this` cannot be read. Steps that use it count as swapped if they start in another order and no visible value
+ * tells them apart.
  */
 import { inspect, types } from 'node:util';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -11,7 +16,7 @@ import { type Captured, capturedValues } from './captured-values.ts';
 import type { Logged, StepLog } from './core/index.ts';
 import type { Started } from './execution-types.ts';
 
-/** A hash begins with that of the variable's name. */
+/** A stored hash consists of a hash of the variable's name followed by a hash of its value. These are their lengths. */
 const HASH_CHARS = { name: 4, value: 12 } as const;
 const FIELDS_MAX = 32;
 const NODES_MAX = 10_000;
@@ -22,29 +27,29 @@ export type Swap = { readonly variable: string } | 'hidden';
 interface Use {
   readonly started: Started;
   readonly subject: unknown;
-  /** The names of its values, by hash. */
+  /** The variable name for each hash of the operation's values. */
   readonly names: ReadonlyMap<string, string>;
 }
 
 export class BranchInputs {
   readonly #log: StepLog;
   readonly #salt: string;
-  /** The operations that earlier runs have announced, and this one has not started. */
+  /** The operations that earlier runs announced, and that this run has not started yet. */
   readonly #unclaimed = new Set<Logged>();
-  /** By hash: an operation that had it in earlier runs, or null if several branches did. */
+  /** By hash: the operation that used the value in earlier runs, or null if several branches did. */
   readonly #holders = new Map<string, Logged | null>();
-  /** By hash: an operation that had it and no longer does, and one that has it now and did not. */
+  /** By hash: the operation that no longer uses the value (`#lost`), and the operation that newly uses it (`#gained`). */
   readonly #lost = new Map<string, Use>();
   readonly #gained = new Map<string, Use>();
-  /** By hash: the branch that has it in this run, or null if several do. */
+  /** By hash: the branch that uses the value in this run, or null if several do. */
   readonly #seen = new Map<string, string | null | undefined>();
-  /** By name: the last position that an operation of this run has taken. */
+  /** By operation name: the highest log position that an operation of this run has taken. */
   readonly #furthest = new Map<string, number>();
-  /** The positions of the new operations that may use more than is visible. */
+  /** The log positions of new operations that may use values which cannot be read. */
   readonly #partial = new Set<number>();
-  /** By variable: the hashes that it had in earlier runs, less some that this run has seen. */
+  /** By variable: the hashes that it had in earlier runs. Those that this run has seen are removed lazily. */
   readonly #missing = new Map<string, string[]>();
-  /** By variable: its name, if one of its values has moved. */
+  /** The variables of which a value has moved to another branch, with their names. */
   readonly #moved = new Map<string, string>();
 
   constructor(log: StepLog, salt: string) {
@@ -60,12 +65,15 @@ export class BranchInputs {
     }
   }
 
-  /** A swap may still come to light. */
+  /** Whether later operations may still reveal a swap. */
   get isIncomplete(): boolean {
     return this.#unclaimed.size + this.#moved.size > 0;
   }
 
-  /** Sets `inputs` of a new operation. */
+  /**
+   * Compares the values that an operation uses with those of earlier runs, and sets `inputs` if the operation is new. `subject`
+   * is the function of a step, or the data of a call. Returns null if no swap is found.
+   */
   check(started: Started, subject: unknown): Swap | null {
     const logged = this.#log.operations.get(started.at);
     const stored = logged?.branch === started.branch ? logged?.inputs : undefined;
@@ -73,7 +81,7 @@ export class BranchInputs {
     const names = new Map<string, string>();
     const captured = valuesOf(subject);
     for (const [name, value] of captured.values) {
-      // Flags such as `exists` move between branches by themselves.
+      // Skip booleans: flags such as `exists` legitimately move between branches.
       if (value != null && typeof value !== 'boolean') names.set(this.#hash(name, value), name);
     }
     const { at, branch } = started;
@@ -84,7 +92,7 @@ export class BranchInputs {
     if (isNew && (names.size > 0 || captured.isPartial)) started.inputs = [...names.keys()];
     if (isNew && captured.isPartial) this.#partial.add(at);
     const lost = stored?.filter((hash) => !names.has(hash)) ?? [];
-    // What several had is no item, unless this one has exchanged its own for it.
+    // A value that several branches used is not a work item, unless this operation now uses it in place of its stored values.
     const gained = [...names.keys()].filter((hash) =>
       stored === undefined ? this.#holders.get(hash) != null : this.#holders.has(hash) && !stored.includes(hash),
     );
@@ -93,7 +101,7 @@ export class BranchInputs {
     for (const hash of [...lost, ...gained]) {
       const [from, to] = [this.#lost.get(hash), this.#gained.get(hash)];
       if (from === undefined || to === undefined || from.started.branch === to.started.branch) continue;
-      // A variable that both share, such as a counter, has one value if it is read for both at the same time.
+      // A variable that both branches share, such as a counter, has the same value for both when it is read now. That is no swap.
       const name = to.names.get(hash)!;
       if (Object.is(valuesOf(from.subject).values.get(name), valuesOf(to.subject).values.get(name))) continue;
       this.#moved.set(variableOf(this.#log.operations.get(from.started.at)!, hash), name);
@@ -109,7 +117,7 @@ export class BranchInputs {
     return furthest > at && captured.isPartial && stored?.some(isOwn) === false ? 'hidden' : null;
   }
 
-  /** Like `check`, for an operation that is about to start although a branch has not come to claim what it had. */
+  /** Like `check`, for an operation that is about to start while some announced operations have not been started again. */
   checkUnclaimed({ at, branch, name, inputs = [] }: Started): Swap | null {
     if (this.#unclaimed.size === 0) return null;
     for (const variable of this.#moved.values()) return { variable };
@@ -128,13 +136,16 @@ export class BranchInputs {
     try {
       text = describeValue(value, new Set());
     } catch {
-      // Its own `inspect` has thrown.
+      // The value's custom `inspect` function threw. Hash the empty text.
     }
     return sha256Hex(name).slice(0, HASH_CHARS.name) + sha256Hex(`${this.#salt} ${name} ${text}`).slice(0, HASH_CHARS.value);
   }
 }
 
-/** Plain data is read to any depth. An instance of a class may be a client with its sockets, so only its first levels are. */
+/**
+ * Serializes a value for hashing. Plain data is read to any depth. A class instance may be a client with its sockets, so only its
+ * first levels are read.
+ */
 function describeValue(value: unknown, seen: Set<unknown>): string {
   const isObject = typeof value === 'object' && value !== null && !types.isProxy(value);
   const isPlain =
@@ -150,7 +161,7 @@ function variableOf({ name }: Logged, hash: string): string {
   return hash.slice(0, HASH_CHARS.name) + name;
 }
 
-/** `subject`: the function of a step, or the data of a call. */
+/** The values that an operation uses. `subject` is the function of a step, or the data of a call. */
 function valuesOf(subject: unknown): Captured {
   if (typeof subject === 'function') return capturedValues(subject);
   const fields = typeof subject === 'object' && subject !== null && !Array.isArray(subject) ? Object.entries(subject) : [];

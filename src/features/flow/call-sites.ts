@@ -1,4 +1,7 @@
-/** What V8's stack trace API tells about where a handler uses an operation (https://v8.dev/docs/stack-trace-api). */
+/**
+ * Uses V8's stack trace API (https://v8.dev/docs/stack-trace-api) to find where in a handler a durable operation is started, such
+ * as in which branch of a `Promise.all`. A replay needs that to match parallel operations with their stored results.
+ */
 
 const FRAMES_MAX = 64;
 const SYNC_FRAMES_MAX = 128;
@@ -20,8 +23,8 @@ export async function skeinHandlerRoot(
 }
 
 /**
- * The indexes in the `Promise.all`, `allSettled` and `any` calls that wait for the running part of a handler, from the innermost, such
- * as `2.0`. Null if the handler is not visibly waiting for that part.
+ * The position of the running code in the enclosing `Promise.all`, `allSettled` and `any` calls: their element indexes from the
+ * innermost outwards, such as `2.0`. Returns null if the asynchronous stack does not reach the handler's root.
  */
 export function currentBranch(): string | null {
   const indexes: number[] = [];
@@ -34,9 +37,9 @@ export function currentBranch(): string | null {
   return null;
 }
 
-/** The calls that have led to the running function `callee`, from the innermost. */
+/** The synchronous stack frames above the running function `callee`, innermost first. */
 export function syncStack(callee: AnyFunction): readonly NodeJS.CallSite[] {
-  // Node calls a promise hook through a function of its own if there are several.
+  // Node adds a frame of its own when several promise hooks are installed.
   return callSites(callee, SYNC_FRAMES_MAX).filter((site) => !site.isAsync() && site.getFileName() !== PROMISE_HOOKS);
 }
 
@@ -44,7 +47,7 @@ export function isBuiltIn(site: NodeJS.CallSite): boolean {
   return site.getLineNumber() === null;
 }
 
-/** Identifies the function's place in the source. */
+/** A string that identifies the frame's function by its place in the source. */
 export function functionOf(site: NodeJS.CallSite): string {
   return `${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}:${site.getFileName()}`;
 }
@@ -58,7 +61,7 @@ function callSites(above: AnyFunction, count: number): readonly NodeJS.CallSite[
   // oxlint-disable-next-line typescript/unbound-method -- it is only put back
   const { prepareStackTrace, stackTraceLimit } = Error;
   const holder: { stack?: unknown } = {};
-  // With frozen intrinsics, nothing can be seen.
+  // With `--frozen-intrinsics` the stack cannot be inspected.
   if (!Reflect.set(Error, 'prepareStackTrace', (_: unknown, sites: unknown) => sites)) return [];
   try {
     Error.stackTraceLimit = count;

@@ -1,4 +1,7 @@
-/** Reads the variables that a function has captured. Only V8's inspector can; its session stays in this process and opens no port. */
+/**
+ * Reads the variables that a step's function has captured in its closure, so that `branch-inputs.ts` can tell parallel steps
+ * apart. Only V8's inspector can read closures. Its session stays in this process and opens no port.
+ */
 import type { Runtime, Session } from 'node:inspector';
 import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
@@ -9,26 +12,29 @@ const NESTING_MAX = 2;
 const GROUP = 'skein';
 const NAME = String.raw`[\p{ID_Start}$_][\p{ID_Continue}$]*`;
 const IDENTIFIER = new RegExp(NAME, 'gu');
-/** A variable that is passed on or has a method called, so that any of its fields may be used. */
+/** Matches a variable that is passed on or has a method called, so that any of its fields may be used. */
 const WHOLE = new RegExp(String.raw`(${NAME})(?![\p{ID_Continue}$]|\??\.${NAME}(?![\p{ID_Continue}$(]))`, 'gu');
-/** `items[worker]` and `items.get(worker)`. */
+/** Matches lookups such as `items[worker]` and `items.get(worker)`. */
 const LOOKUP = new RegExp(String.raw`(${NAME})(?:\[|\.get\()(${NAME})[\])]`, 'gu');
 
 type Scope = { readonly description: string; readonly object: Readonly<Record<string, unknown>> };
 type Connection = { readonly session: Session; readonly boxId: string };
 
-/** What this code and the inspector pass to each other. */
+/** A slot through which this code and the inspector pass values to each other. */
 const box: { value?: unknown } = {};
 let connection: Connection | null | undefined;
 
 export interface Captured {
-  /** By their path, such as `job.id`. */
+  /** The captured values by their path, such as `job.id`. */
   readonly values: Map<string, unknown>;
-  /** The function may use more than these: the inspector does not show the `this` of an arrow function. */
+  /** Whether the function may use further values. The inspector does not show the `this` of an arrow function. */
   isPartial: boolean;
 }
 
-/** The variables and their fields that `fn` names, its bound arguments, and those of functions among them. */
+/**
+ * Collects the variables and fields that the source of `fn` mentions, and its bound arguments. Captured functions are searched in
+ * the same way, up to `NESTING_MAX` levels.
+ */
 export function capturedValues(
   fn: Function,
   captured: Captured = { values: new Map(), isPartial: false },
@@ -48,10 +54,10 @@ export function capturedValues(
       if (scope === undefined) continue;
       const value = scope.object[name];
       variables.set(name, value);
-      // The objects and functions of a module are mostly clients and libraries, and the same for every branch.
+      // Skip module-level objects and functions. They are mostly clients and libraries, and the same for every branch.
       if (!/^(?:Module|Script)/.test(scope.description) || Object(value) !== value) found.push([name, value]);
     } catch {
-      // It is not initialised yet.
+      // The variable is not initialised yet.
     }
   }
   for (const [, name, key] of text.matchAll(LOOKUP))
@@ -72,14 +78,17 @@ export function capturedValues(
   return captured;
 }
 
-/** Runs no getter and no trap. */
+/** Looks up `key` in an object or a `Map` without running a getter or a proxy trap. */
 function entryOf(value: unknown, key: unknown): unknown {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return undefined;
   if (types.isMap(value)) return Map.prototype.get.call(value, key);
   return typeof key === 'string' || typeof key === 'number' ? Object.getOwnPropertyDescriptor(value, key)?.value : undefined;
 }
 
-/** `keys`: null for all fields of an object that is not a list. */
+/**
+ * The data fields of `value` with these keys, as `[path, value]` pairs. Null `keys` selects all fields, unless the value is a
+ * list.
+ */
 function fieldsOf(name: string, value: unknown, keys: Iterable<string> | null): [string, unknown][] {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return [];
   const isList = Array.isArray(value) || ArrayBuffer.isView(value);
@@ -138,7 +147,7 @@ function connect(): Connection | null {
 
 type Reply = { result: Runtime.RemoteObject; internalProperties?: Runtime.InternalPropertyDescriptor[] };
 
-/** A session in the same thread replies at once. */
+/** Sends an inspector command synchronously: a session in the same thread replies at once. */
 function post(session: Session, method: string, parameters: object): Reply {
   const outcome: { error?: Error | null; reply?: unknown } = {};
   session.post(method, parameters, (error, reply) => void Object.assign(outcome, { error, reply }));
