@@ -1,4 +1,10 @@
-/** The methods of a flow that its callers use. They reach the actor through the port and wait for commits, never for a timer. */
+/**
+ * The caller's side of a flow: `send`, `result`, `signal`, `cancel` and the queries. The client validates arguments and reaches
+ * the flow actor through a `FlowPort`. It waits for commits and never for a timer, so it also works in virtual time.
+ *
+ * A caller can address a message by its own id, or by a "chosen id" (`name`) that the sender gave it, from which the own id is
+ * derived.
+ */
 import { flow as contracts, host as own } from '../../core/contracts/index.ts';
 import {
   boundedKey,
@@ -67,13 +73,13 @@ export const anId: OptionRule = is.rule(
 
 type Waiter = (last: ResultRecord | null) => void;
 
-/** A validated input with its id and its idempotency key. It is JSON. */
+/** A validated input with its id and its idempotency key. It can be serialized as JSON. */
 export interface Input extends TraceContext {
   readonly type: string;
   readonly value: Json;
   readonly id: Id;
   readonly idempotencyKey: string;
-  /** The only agent that gets it. It has to offer the contract. */
+  /** The only agent that receives the input. That agent has to offer the contract. */
   readonly to?: string;
   readonly causation?: Id;
   readonly person?: string;
@@ -97,7 +103,7 @@ export function acceptInput(
   checkArgument('send', 'contract', given, aContract);
   const { key, trace, options } = acceptSendOptions(how, isTraced);
   const { type } = given;
-  // The host refuses a gated contract with the reason of its gate.
+  // A gated contract is passed through, so that the host can reject it with the reason that its policy gate gives.
   const contract = given.risk === 'gated' ? given : inputFor(inputs, type);
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
@@ -113,7 +119,10 @@ export function keyOfName(name: string | undefined): string | undefined {
   return name === undefined ? undefined : `id/${name}`;
 }
 
-/** The step to start from, empty for the start, or undefined to continue. A number is the index from `keys.map(flow.retry)`. */
+/**
+ * Validates the options of `retry`. Returns the step to start from, an empty string to restart from the top, or undefined to
+ * continue. A number is ignored, because `keys.map(flow.retry)` passes the array index.
+ */
 export function acceptRetryOptions(options: RetryOptions | undefined): string | undefined {
   if (options === undefined || typeof options === 'number') return undefined;
   checkOptions<RetryOptions>('retry', options, { restart: is.boolean, from: aName });
@@ -123,7 +132,7 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
 }
 
 export class FlowClient {
-  /** Only the host knows which requests are waiting. */
+  /** The `MessageAccess` of this flow. It lacks `approvals`, because only the host knows which requests are waiting. */
   readonly access: Omit<MessageAccess, 'approvals'> = {
     parts: (id) =>
       this.guard(async () => {
@@ -137,17 +146,17 @@ export class FlowClient {
   };
   readonly #tails: StreamTails;
   readonly #port: FlowPort;
-  /** By type: what may be sent. */
+  /** The contracts that may be sent, by type. */
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #signalContracts: ReadonlyMap<string, Contract>;
   readonly #onOutput: ((output: SaidOutside) => void) | undefined;
   readonly #admission: Admission;
-  /** How to reject each call that is pending. */
+  /** The `reject` function of each pending call. */
   readonly #pending = new PassingMap<(error: Error) => void, true>();
-  /** By the id of the input. */
+  /** The callers that wait for a result, by the id of the input. */
   readonly #waiters = new PassingMap<string, Set<Waiter>>();
   #nextCommit: PromiseWithResolvers<void> | null = null;
-  /** Keep sends and outputs in order while one of them is writing or reading a blob. */
+  /** These keep sends and outputs in order while one of them is writing or reading a blob. */
   readonly #sends = new Sequence();
   readonly #outputs = new Sequence();
   #isStopping = false;
@@ -170,7 +179,7 @@ export class FlowClient {
     );
   }
 
-  /** `causation`: the message in another host that asked for this one. */
+  /** Sends an input. `causation` is the id of the message in another host that requested it. */
   send(contract: Contract, data: unknown, how?: string | SendOptions, causation: Id | null = null): Promise<Receipt> {
     return this.guard(() => this.#send(contract, data, how, this.#port.newId(), causation));
   }
@@ -194,7 +203,10 @@ export class FlowClient {
     return this.guard(async () => this.#submit(inputFor(this.#inputs, input.type), input, input.causation ?? null));
   }
 
-  /** `sent`: the input is still being sent. Watching from the start saves reading the result from the store. */
+  /**
+   * Waits for the result of an input. Pass `sent` while the input is still being sent: watching from the start saves reading the
+   * result from the store.
+   */
   result(given: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
     return this.#addressing('result', given, async (id) => {
       const { last, stop } = this.#watch(id);
@@ -217,7 +229,7 @@ export class FlowClient {
     return this.#addressing('isPending', given, (id) => this.#isPending(id));
   }
 
-  /** By the message's own id only. */
+  /** Like `isPending`, but does not resolve a chosen id. */
   #isPending(id: string): Promise<boolean> {
     return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
   }
@@ -246,7 +258,7 @@ export class FlowClient {
     });
   }
 
-  /** A repeated `key` gets the answer of the first request. */
+  /** Cancels a message. A repeated idempotency `key` gets the reply of the first request. */
   cancel(given: string, key?: string, person?: string): Promise<boolean> {
     return this.#addressing('cancel', given, async (id) => {
       const spoken = { ...controlOnce(key === undefined ? key : `${id}/${key}`), session: sessionOf(person) };
@@ -254,14 +266,14 @@ export class FlowClient {
     });
   }
 
-  /** A repeated `key` adds nothing. */
+  /** Counts work that was done outside a handler against the budgets. A repeated idempotency `key` is not charged again. */
   charge(charge: Charge, key: string): Promise<unknown> {
     return this.guard(() => this.#port.say(ChargeIntent, charge, controlOnce(key)));
   }
 
   settled(): Promise<void> {
     return this.guard(async () => {
-      // Asked as a message, so that it comes after the gated messages that earlier turns have emitted.
+      // Ask with a message instead of a query, so that it is ordered after the gated messages that earlier turns have emitted.
       const isSettled = async (gatedBefore: number): Promise<boolean> => {
         const { open, gated } = (await this.#port.say(contracts.LookIntent, {})) as { open: number; gated: number };
         return open === 0 && (gated === gatedBefore || isSettled(gated));
@@ -304,7 +316,7 @@ export class FlowClient {
     });
   }
 
-  /** Of a partition: resolves when these others have committed all that it has sent them so far. */
+  /** In a cluster: resolves when the `destinations` have committed everything that this partition has sent them so far. */
   transferred(destinations: readonly number[]): Promise<void> {
     return this.guard(async () => {
       const totals = (): Promise<StreamTotals> => this.#ask({ ask: 'streams' }) as Promise<StreamTotals>;
@@ -341,7 +353,7 @@ export class FlowClient {
     this.#pending.clear();
   }
 
-  /** Runs a call so that it rejects as soon as the flow has ended. */
+  /** Runs a call, and rejects it as soon as the flow has ended. */
   guard<T>(call: () => Promise<T>): Promise<T> {
     if (this.#end !== null) return Promise.reject(this.#end);
     return new Promise((resolve, reject) => {
@@ -358,10 +370,10 @@ export class FlowClient {
     this.#nextCommit?.resolve();
     this.#nextCommit = null;
     this.#tails.onCommitted(writes, loaded);
-    // A commit that was reported as failed may be durable after all.
+    // After a reload, check each awaited input again: a commit that was reported as failed may be durable after all.
     if (loaded)
       for (const id of this.#waiters.keys()) this.#isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
-    // The first commit of a flow from record version 1 moves its outputs, which were delivered long ago.
+    // Record version 1 kept outputs in the table `said`. The first commit migrates them, and they must not be delivered again.
     let moved: Set<string> | null = null;
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ROOM) continue;
@@ -376,7 +388,9 @@ export class FlowClient {
     }
   }
 
-  /** Calls `use` with the own id of the message that the caller has named. */
+  /**
+   * Resolves `given`, which may be a chosen id, and calls `use` with the message's own id. `owner` names the method in errors.
+   */
   #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
     return this.guard(async () => {
       checkArgument(owner, 'id', given, aMessageId);
@@ -418,7 +432,7 @@ export class FlowClient {
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to, options } = input;
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : subjectWith(options);
-    // The host forgets a key after a day, but a chosen id is taken for as long as its message is known.
+    // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is known.
     const known = options?.name === undefined ? null : readParts(this.#port, id);
     known?.catch(noop);
     const spoken = { id, idempotencyKey, causation, traceparent, subject, session: sessionOf(input.person) };
@@ -442,7 +456,10 @@ export class FlowClient {
     return { id: first, conflict: true };
   }
 
-  /** `last` resolves with the last result record of the input, or with null if the records have to be read. */
+  /**
+   * Watches the commits for an input's result. `last` resolves with its last result record, or with null if the records have to
+   * be read from the store.
+   */
   #watch(id: string): { readonly last: Promise<ResultRecord | null>; readonly stop: () => void } {
     const { promise, resolve } = Promise.withResolvers<ResultRecord | null>();
     const waiters = this.#waiters.get(id) ?? new Set();
@@ -458,7 +475,10 @@ export class FlowClient {
     for (const waiter of this.#waiters.get(id) ?? []) waiter(record);
   }
 
-  /** The offering agent decides. Without one, any failure does, and otherwise the first value. */
+  /**
+   * The result of an input that several agents may have handled. The result of the agent that offers the contract wins. Without
+   * one, any failure wins, and otherwise the first value that is not null.
+   */
   async #valueOf(id: string, last: ResultRecord | null): Promise<Json> {
     const records =
       last?.isOnly === true
@@ -494,7 +514,7 @@ export class FlowClient {
     return { number, message: { ...message, data: await loadPayload(this.#port.blobs, message.data, `output ${number}`) } };
   }
 
-  /** Asks again after each commit. */
+  /** Waits until `isReached` returns true, checking again after each commit. */
   async #until(isReached: () => Promise<boolean>): Promise<void> {
     for (;;) {
       const committed = this.#committed();
@@ -526,7 +546,7 @@ class Sequence {
   add<T>(task: () => T | Promise<T>): Promise<T> {
     const done = this.#last.then(task);
     this.#open += 1;
-    // Two more turns of the microtask queue, in which the caller goes on before a later one can overtake it.
+    // Count the task as open for two more microtasks, so that its caller continues before a later caller can overtake it.
     this.#last = done.then(noop, noop).then(() => (this.#open -= 1));
     return done;
   }
@@ -539,6 +559,7 @@ export function inputFor(inputs: ReadonlyMap<string, Contract>, type: string): C
   throw new InvalidDataError(`${type} is not an input of this flow, which accepts ${known.join(', ')}`);
 }
 
+/** The send options for a control message, which is deduplicated if it has an idempotency key. */
 function controlOnce(key: string | undefined): typeof CONTROL & { readonly idempotencyKey?: string } {
   return key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: key };
 }

@@ -1,4 +1,4 @@
-/** The second argument of a handler. */
+/** The public types of `ctx`, the second argument of an agent's handler: its durable operations and their options. */
 import type { memory } from '../../core/contracts/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowMessage, Spend } from './core/index.ts';
@@ -44,7 +44,7 @@ export interface StepOptions {
   readonly backoff?: Backoff;
   /** The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default: none. */
   readonly timeoutMs?: number;
-  /** The most that the step is expected to spend. It starts only when that fits into its budgets, beside what others have reserved. */
+  /** The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. */
   readonly reserve?: Spend;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;
@@ -62,7 +62,7 @@ export interface CallAllOptions {
   readonly concurrency?: number;
 }
 
-/** What `callback` resolves with. Whoever has its URL or token can complete it, once. */
+/** What `callback` resolves with. Anyone with its URL or token can complete it, once. */
 export interface Callback {
   /** The address to which a service posts. It starts with `SKEIN_PUBLIC_URL`, or the address of `skein up --listen`. Needs one of them. */
   readonly url: string;
@@ -207,7 +207,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     payload: NoInfer<T | I>,
     options?: HandlerGatherOptions & Pick<StepOptions, 'reserve'>,
   ) => Promise<GatherResult<R>>;
-  /** Puts a tool call to the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
+  /** Checks a tool call against the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
   readonly authorize: (tool: string, input: unknown, options?: AuthorizeOptions) => Promise<Authorization>;
   /**
    * Appends JSON to the message's stream, which `app.stream` reads live. If a step fails or is repeated, its chunks are discarded.

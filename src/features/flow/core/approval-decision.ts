@@ -1,4 +1,4 @@
-/** An operator's decision about a held message. */
+/** The types of an operator's decision about a message that a policy holds for approval. */
 
 /** An operator's signed decision about one message. */
 export interface ApprovalDecision {
@@ -7,7 +7,7 @@ export interface ApprovalDecision {
   /** The SHA-256 of the message, in hex. */
   readonly hash: string;
   readonly decision: 'approve' | 'reject';
-  /** Who decided. */
+  /** The name of the person or role that decided, followed by the name of the key. */
   readonly by: string;
   readonly comment: string;
   /** When it was signed, in milliseconds since the epoch. */
@@ -18,7 +18,7 @@ export interface ApprovalDecision {
   readonly signature: string;
 }
 
-/** What the gate needs to know about a message for which approval was requested. */
+/** What the policy gate needs to know about a message for which approval was requested. `decision` is null while it waits. */
 export interface ApprovalState {
   readonly decision: ApprovalDecision | null;
 }

@@ -1,6 +1,7 @@
 /**
- * The approval requests of a flow: one record for each message that a policy holds, kept until every agent has finished with that
- * message. It does not verify signatures. The host does that before a decision arrives, and the gate again before a handler starts.
+ * The approval requests of a flow actor: one record for each message that a policy holds for approval, kept until every agent has
+ * finished with that message. This file does not verify signatures. The host does that before a decision arrives, and the policy
+ * gate does it again before a handler starts.
  */
 import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -15,11 +16,11 @@ export const APPROVAL_TABLE = 'approval';
 /** The system agent that holds an output of the flow while it waits for approval. */
 export const OUTPUT_AGENT = 'skein-output';
 
-/** The system agent that a fleet calls with `TOOL_TYPE` to put a tool call to its policy. It does nothing itself. */
+/** The system agent that a fleet calls with `TOOL_TYPE`, so that a tool call passes the policy gate. Its handler does nothing. */
 export const TOOL_AGENT = 'skein-tool';
 export const TOOL_TYPE = 'skein.intent.tool.v1';
 
-/** Ends the id of a gate decision that let a gated message into its flow, where it then waits for approval. */
+/** The suffix of the id of a gate decision that admitted a gated message on condition that it waits for approval. */
 export const HELD_SUFFIX = '/held';
 
 const ID_DIGITS = 16;
@@ -37,7 +38,7 @@ export interface ApprovalRecord {
   readonly decision: ApprovalDecision | null;
 }
 
-/** What becomes of a held message: it waits, it starts again, or it is a dead letter for this reason. */
+/** What happens to a held message: it keeps waiting, its handler starts, or it becomes a dead letter for this reason. */
 export type Held = 'wait' | 'start' | Refusal;
 
 /** The hash that a decision signs. `address` is the flow's host, so that a decision is valid in one flow only. */
@@ -45,7 +46,7 @@ export function messageHash(address: string, { id, type, data, source, time }: F
   return sha256Hex(canonicalJson({ address, id, type, data, source, time }));
 }
 
-/** `approval/` and the start of the hash: whoever names a request also names its content. */
+/** The id of a request: `approval/` and the start of the message's hash, so that the id also pins the content. */
 export function approvalId(hash: string): string {
   return `approval/${hash.slice(0, ID_DIGITS)}`;
 }
@@ -55,7 +56,7 @@ export function isHeld({ approvals }: FlowMessage): boolean {
   return approvals.some((text) => text.includes(`${HELD_SUFFIX}@`));
 }
 
-/** The ledger entry of a decision. */
+/** The ledger entry of a decision. `took` is the type of the message. */
 export function decisionEntry({ id, agents, message }: ApprovalRecord, decision: ApprovalDecision): Json {
   return { approval_id: id, agents, took: message.type, ...decision };
 }
@@ -72,19 +73,21 @@ export class Approvals {
     this.#records.set(messageId, value as unknown as ApprovalRecord);
   }
 
-  /** Whether the message waits for a decision before this agent. */
+  /** Whether the message waits for a decision in this agent's queue. */
   isWaiting(agent: string, messageId: string): boolean {
     const record = this.#records.get(messageId);
     return record?.decision === null && record.agents.includes(agent);
   }
 
-  /** Goes into the payload of every attempt: once requested, approval is needed even if the policy has changed since. */
+  /**
+   * The approval state for the payload of every attempt. Once requested, approval is needed even if the policy has changed since.
+   */
   stateOf(messageId: string): { readonly approval?: ApprovalState } {
     const record = this.#records.get(messageId);
     return record === undefined ? {} : { approval: { decision: record.decision } };
   }
 
-  /** The gate answered `ask` for this agent. Only the first call for a message creates a request. */
+  /** Call when the policy gate's verdict for this agent was `ask`. Only the first call for a message creates a request. */
   ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): Held {
     const record = this.#records.get(message.id);
     if (record === undefined) {
@@ -100,7 +103,9 @@ export class Approvals {
     return 'wait';
   }
 
-  /** Records a verified decision and answers its sender. Returns the agents that were waiting, and what becomes of the message. */
+  /**
+   * Records a verified decision and replies to its sender. Returns the agents that were waiting, and what happens to the message.
+   */
   decide(decision: ApprovalDecision, out: Effects): { readonly agents: readonly string[]; readonly held: Held } {
     const record = this.#records.get(decision.message);
     const problem = findUndecidable(record, decision);
@@ -114,7 +119,10 @@ export class Approvals {
     return { agents: record.agents, held: outcomeOf(decision) };
   }
 
-  /** Call when an item is removed. `isOpen` says whether any agent still has the message; it is rarely called. */
+  /**
+   * Call when an agent has finished with the message. Deletes its request, unless `isOpen` says that another agent still has it.
+   * `isOpen` is a function because most messages have no request.
+   */
   release(messageId: string, isOpen: () => boolean, out: Effects): void {
     if (!this.#records.has(messageId) || isOpen()) return;
     this.#records.delete(messageId);

@@ -1,4 +1,7 @@
-/** What a flow keeps of finished work, as cold records: the numbered output log, the results of inputs, and views. All expire. */
+/**
+ * What a flow actor keeps of finished work: the numbered output log, the results of inputs, and views (a message's attributes,
+ * status and stream). All are cold records, which stay on disk and are read by key, and this file deletes them when they expire.
+ */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
 import type { View } from './items.ts';
@@ -8,9 +11,9 @@ import { deleteView, type ExpiredView } from './views.ts';
 
 export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
-/** The keys of `RESULT_TABLE`, and each `ExpiredView`, in the order of their age. */
+/** An index by age for expiry. Each key is a time followed by a key of `RESULT_TABLE`, or by the name of an `ExpiredView`. */
 export const RESULT_AGE_TABLE = 'result-age';
-/** One record: the `OutputRange`. */
+/** Has a single record, the `OutputRange`. */
 export const RANGE_TABLE = 'output-range';
 /** The key of the timer and of the read that delete what has expired. */
 export const EXPIRY = '#expiry';
@@ -18,8 +21,8 @@ export const EXPIRY = '#expiry';
 export const KEEP_OUTPUTS = 100_000;
 export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an idempotency key
 
-const DELETES_MAX = 500; // in one input
-const BATCH_DELETES_MAX = 2_000; // of streams, in one input
+const DELETES_MAX = 500; // records deleted while handling one actor input
+const BATCH_DELETES_MAX = 2_000; // stream batches deleted while handling one actor input
 const SWEEP_EVERY_MS = 60_000;
 const NUMBER_DIGITS = 12;
 const TIME_DIGITS = 15;
@@ -45,7 +48,7 @@ export interface ResultRecord extends Ending {
   readonly isLast: boolean;
   /** No other agent receives the input. */
   readonly isOnly: boolean;
-  /** The partition that handled the input, if that is another one. Only that one hears of the retry of its dead letter. */
+  /** The partition that handled the input, if that is another one. Only that partition learns of a retry of its dead letter. */
   readonly remote?: number;
 }
 
@@ -74,7 +77,7 @@ export class Archive {
     this.#range = range as unknown as OutputRange;
   }
 
-  /** Moves a record of the table `said`, which record version 1 kept in memory. They come in order. */
+  /** Moves an output from the table `said`, which record version 1 kept in memory. Call it in output order. */
   migrate(key: string, output: Json, out: ColdEffects): void {
     const last = Number(key);
     out.put('said', key, null);
@@ -95,7 +98,7 @@ export class Archive {
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
-  /** The item will not continue, so its view is deleted when a result from now would be. */
+  /** Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is `<agent>/<message id>`. */
   expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects): void {
     if (view === undefined) return;
     const { time, attributes = {}, batches = 0 } = view;
@@ -103,7 +106,7 @@ export class Archive {
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
-  /** The timer `EXPIRY` has fired. The actor also sets it when it loads, because the limits may have been lowered. */
+  /** Handles the timer `EXPIRY`. The actor also sets that timer when it loads, because the limits may have been lowered. */
   sweep(now: Millis, out: ColdEffects): void {
     const { first, last } = this.#range;
     if (last - first >= this.#keepOutputs) {
@@ -113,7 +116,7 @@ export class Archive {
     out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: 1 });
   }
 
-  /** The answer to the read `EXPIRY`. */
+  /** Deletes the expired records among those that the read `EXPIRY` has returned. */
   swept(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     this.#isSweeping = records.length > 0;
     let room = BATCH_DELETES_MAX;

@@ -1,4 +1,9 @@
-/** Applies the transfers that another partition of the fleet has sent. */
+/**
+ * In a cluster, a fleet's flow is split into partitions that exchange numbered transfers (see `streams.ts`). This file applies
+ * the transfers that another partition has sent: messages, results, cancellations, signals and permits.
+ *
+ * An item is one message at one agent. A stand-in is a local item that waits for the result of an item in another partition.
+ */
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import { messageFrom } from './items.ts';
 import type { Partition } from './partition.ts';
@@ -14,7 +19,10 @@ export class Arrivals {
     this.#partition = partition;
   }
 
-  /** Skips what it has had. During a rolling upgrade it stops before a message that only the source's code knows. */
+  /**
+   * Applies a batch, skipping transfers that were already received. During a rolling upgrade it stops before a message whose
+   * agent or contract only the sender's code knows.
+   */
   receive(from: number, { first, transfers }: TransferBatch, context: Context, out: ColdEffects): TransferReceipt {
     const { lines, contracts } = this.#work;
     const { streams } = this.#partition;
@@ -68,7 +76,8 @@ export class Arrivals {
       case 'signal': {
         const { id, name, data } = transfer;
         if (!work.waits.deliver(id, name, data, out)) return streams.send(from, { ...transfer, is: 'signal-returned' }, out);
-        // The root notes one wait for each partition and name.
+        // The partition that keeps the signals records one request for each partition and name, so repeat those that are still
+        // open.
         for (const awaited of work.waits.describe(id).awaited) spans.want(id, awaited, out);
         return;
       }
@@ -89,7 +98,7 @@ export class Arrivals {
       if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
         Object.assign(known, { looped: followed.looped, since: followed.since });
     }
-    // A call that is made again may find its callee finished, or open because its dead letter was retried.
+    // A repeated call may find that its callee has already finished, or is open again because its dead letter was retried.
     const key = `${agent}/${message.id}`;
     const { ending } = work.recovery.retained.get(key) ?? {};
     if (ending !== undefined) {

@@ -6,14 +6,14 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import { CircuitBreaker } from '../../../core/structures/index.ts';
 import type { FlowAgent } from './plan.ts';
 
-/** Has a record for each agent whose breaker is open. */
+/** The table with a record for each agent whose breaker is open. */
 export const BREAKER_TABLE = 'breaker';
 
 const DEFAULTS = { failures: 10, pauseMs: 1_000, maxPauseMs: 30_000 };
 const PROBE_MS_MAX = 3_600_000; // an agent without a timeout still gets another probe
 const UNTRIED_EVERY_MS = 100;
 const UNTRIED_BURST = 10;
-/** For a run that says nothing to the circuit unless it succeeds. */
+/** The permit of a run that the breaker does not count, except that its success closes the breaker. */
 export const NO_PERMIT = 0;
 
 /** An open circuit breaker. */
@@ -26,10 +26,10 @@ export interface BreakerStatus {
 
 export class AgentCircuit {
   isOpen = false;
-  /** When a probe that was refused may start. */
+  /** The time at which the run that `admit` last refused may start. */
   waitsUntil: Millis = 0;
   readonly #circuit: CircuitBreaker | null;
-  /** A failed probe makes its message a dead letter, so untried ones are spared like the others. */
+  /** Whether a failed probe would make its message a dead letter. Untried messages are then held back like the others. */
   readonly #isProbeFatal: boolean;
   #untriedAt = -Infinity;
 
@@ -53,7 +53,7 @@ export class AgentCircuit {
     this.#isProbeFatal = kind === 'once' || retry.triesMax === 1;
   }
 
-  /** A permit for `end`, or null if the run has to wait. */
+  /** Asks to start a run. Returns a permit to pass to `end`, or null if the run has to wait. */
   admit(isUntried: boolean, now: Millis): number | null {
     if (this.isOpen && isUntried && !this.#isProbeFatal) {
       this.waitsUntil = Math.max(this.#untriedAt + UNTRIED_EVERY_MS, now - (UNTRIED_BURST - 1) * UNTRIED_EVERY_MS);
@@ -67,7 +67,7 @@ export class AgentCircuit {
     return null;
   }
 
-  /** `hasWorked` is null if the run says nothing about the agent. */
+  /** Reports the end of a run. `hasWorked` is null if the outcome does not show whether the agent is healthy. */
   end(permit: number, hasWorked: boolean | null, now: Millis): void {
     if (this.#circuit === null) return;
     if (hasWorked === null) this.#circuit.withdraw(permit, now);

@@ -1,6 +1,10 @@
 /**
- * Token and cost accounts of a flow: one for each agent and one for the whole. An agent starts no handler, step or call while its
- * own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a window of one day starts at midnight UTC.
+ * The token and cost accounts of a flow actor: one for each agent, and one named `WHOLE` for the flow. An agent starts no
+ * handler, step or call while its own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a
+ * window of one day starts at midnight UTC.
+ *
+ * An item is one message at one agent, with the key `<agent>/<message id>`, and `at` is the position of an operation in its step
+ * log. A metered agent is not paused by a budget: only its steps that reserve wait, and they may get less than they ask for.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -11,7 +15,7 @@ export type { Budget } from './plan.ts';
 
 export const BUDGET_TABLE = 'budget';
 
-/** No agent or item can have this name. */
+/** A timer name that cannot collide with that of an agent or an item. */
 export const BUDGET_TIMER = '#budget';
 
 const SHARED_TIMER = '#budget-shared';
@@ -29,14 +33,15 @@ export interface Spend {
 }
 
 /**
- * Work that was done outside a handler. `key` is that of the item that pays, which need not exist. `entry` is for the ledger. The answer
- * names a budget that `spend` exceeds, or without `spend` one that is exhausted; otherwise it is null.
+ * A charge for work that was done outside a handler. `key` is the key of the item that pays, which need not exist, and `entry` is
+ * written to the ledger. The actor replies with the budget that `spend` exceeds (without `spend`, one that is exhausted), or
+ * null.
  */
 export interface Charge {
   readonly key: string;
   readonly spend?: Required<Spend>;
   readonly entry?: unknown;
-  /** Names a blob, which is then kept for as long as the journal has this input. */
+  /** A reference to a blob, which is then kept for as long as the journal has this input. */
   readonly blob?: unknown;
 }
 
@@ -66,12 +71,12 @@ export interface BudgetStatus {
   readonly resumesAt: number | null;
 }
 
-/** What the steps of a message have set aside. */
+/** The amount that a step has reserved from its budgets. */
 export interface Reservation {
   readonly usd: number;
-  /** If a budget allowed less than was asked for: when its window ends, or null if it has none. */
+  /** If a budget granted less than was requested: when its window ends. Null otherwise, and if it has no window. */
   readonly renewsAt: Millis | null;
-  /** Whether that budget was unused, so that its next window allows no more. */
+  /** Whether that budget was entirely unused, so that waiting for its next window would not grant more. */
   readonly isWhole: boolean;
 }
 
@@ -92,13 +97,16 @@ export interface Account {
   readonly resumesAt: Millis | null;
 }
 
-/** The accounts of all partitions of a fleet, as one of them sees them. */
+/** In a cluster: one partition's view of the accounts of all partitions. An account is named after its agent, or `WHOLE`. */
 export interface SharedBudgets {
-  /** This partition's account has changed. The change is not durable yet. */
+  /** Reports a change of this partition's account. The change is not durable yet. */
   update(who: string, account: Account): void;
-  /** Null if a handler, or an operation that reserves `wanted`, may start. Otherwise when to ask again, which may be `Infinity`. */
+  /**
+   * Returns null if a handler, or an operation that reserves `wanted`, may start. Otherwise returns when to ask again, which may
+   * be `Infinity`.
+   */
   pausedUntil(who: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
-  /** The sum of the accounts. */
+  /** The sum of the accounts of all partitions. */
   total(who: string, limit: Budget, now: Millis): BudgetStatus;
 }
 
@@ -113,12 +121,12 @@ export class Budgets {
   #rollsAt = Infinity;
   readonly #shared: SharedBudgets | undefined;
   #asksAgainAt = Infinity;
-  /** By the key of the item, then by position. They end with the runs of this process. */
+  /** The open reservations, by item key and then by operation position. They are not stored, so they end with the process. */
   readonly #reservations = new Map<string, Map<number, Amount & Omit<Reservation, 'usd'>>>();
   readonly #metered = new Set<string>();
   #mayHaveRoom = true;
 
-  /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
+  /** `agents` are the agents that budgets apply to, which excludes system agents. `whole` is the budget of the flow. */
   constructor(
     agents: readonly { readonly name: string; readonly budget?: Budget | undefined; readonly isMetered?: true }[],
     whole: Budget | null = null,
@@ -145,7 +153,7 @@ export class Budgets {
     this.#schedule(out);
   }
 
-  /** Adds to the accounts of the agent and of the flow. `spend` has passed `findInvalidSpend`. */
+  /** Adds to the accounts of the agent and of the flow. `spend` must have passed `findInvalidSpend`. */
   spend(agent: string, spend: Spend, now: Millis, out: Effects): void {
     const amount = amountOf(spend);
     for (const who of [agent, WHOLE]) {
@@ -161,7 +169,7 @@ export class Budgets {
     this.#schedule(out);
   }
 
-  /** In this partition. */
+  /** What the agent has spent in this partition. */
   spentBy(agent: string): Amount {
     return this.#accounts.get(agent)?.total ?? ZERO;
   }
@@ -178,7 +186,7 @@ export class Budgets {
     return [agent, WHOLE].some((who) => this.#accounts.get(who)?.exhausted === true || this.#isSpentElsewhere(who, now, out));
   }
 
-  /** Whether an operation of an item may start. If so, `reserve` is set aside until `release`. */
+  /** Whether an operation of an item may start. If so, `reserve` is reserved until `release` is called. */
   admit(agent: string, itemKey: string, at: number, reserve: Spend | undefined, now: Millis, out: Effects): boolean {
     if (this.isPaused(agent, now, out)) return false;
     if (!this.#limits.has(agent) || this.#reservations.get(itemKey)?.has(at) === true) return true;
@@ -195,7 +203,7 @@ export class Budgets {
     return true;
   }
 
-  /** Sets an amount aside without asking whether it fits. */
+  /** Reserves an amount without checking whether it fits. */
   hold(
     agent: string,
     itemKey: string,
@@ -209,7 +217,7 @@ export class Budgets {
     this.#reserve(agent, amountOf(amount), out);
   }
 
-  /** The agent or `WHOLE`, if its budget has nothing left or less than `wanted`. Reservations do not count. */
+  /** The account (the agent or `WHOLE`) whose budget has nothing left, or less than `wanted`. Reservations are not counted. */
   findShort(agent: string, wanted: Spend, now: Millis): string | undefined {
     return [agent, WHOLE].find((who) => {
       const account = this.#accounts.get(who);
@@ -220,20 +228,20 @@ export class Budgets {
     });
   }
 
-  /** Whether something is left of `leftUsd` beside the item's other reservations, and at least `wantedUsd`. */
+  /** Whether `leftUsd`, minus the item's other reservations, is above zero and at least `wantedUsd`. */
   fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
     let left = Math.round(leftUsd * NANO);
     for (const [position, { nanoUsd }] of this.#reservations.get(itemKey) ?? []) if (position !== at) left -= nanoUsd;
     return left >= Math.max(1, Math.round(wantedUsd * NANO));
   }
 
-  /** The first that an item holds. */
+  /** The first reservation of an item, or null. */
   reservationOf(itemKey: string): Reservation | null {
     const [held] = this.#reservations.get(itemKey)?.values() ?? [];
     return held === undefined ? null : { usd: held.nanoUsd / NANO, renewsAt: held.renewsAt, isWhole: held.isWhole };
   }
 
-  /** Ends one reservation of an item, or all. */
+  /** Releases the item's reservation for the operation `at`, or all of its reservations. */
   release(itemKey: string, at: number | undefined, out: Effects): void {
     const held = this.#reservations.get(itemKey);
     if (held === undefined) return;
@@ -246,12 +254,12 @@ export class Budgets {
     if (held.size === 0) this.#reservations.delete(itemKey);
   }
 
-  /** Call for each timer. */
+  /** Call whenever a timer of the actor fires. */
   fire(timer: string): void {
     if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveRoom = true;
   }
 
-  /** Whether operations that were refused may fit since `takeChange` was last called. */
+  /** Whether operations that were refused may fit now. `takeChange` resets it. */
   get hasChanged(): boolean {
     return this.#mayHaveRoom;
   }
@@ -266,12 +274,18 @@ export class Budgets {
     return hasChanged;
   }
 
-  /** By agent, and under `WHOLE` for the flow. An account exists once it has a budget or something was spent. */
+  /**
+   * The status of each account, by agent and under `WHOLE` for the flow. An account exists once it has a budget or has spent
+   * something.
+   */
   status(): ReadonlyMap<string, BudgetStatus> {
     return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
   }
 
-  /** What others have only reserved is waited for, because they may not use it. */
+  /**
+   * How much of `usd` to reserve: for a metered agent, at most what its budgets have left. The reservations of others do not
+   * reduce the amount, because they may go unused. The step waits for them instead.
+   */
   #affordable(agent: string, usd: number, now: Millis): Reservation {
     let most: Reservation = { usd, renewsAt: null, isWhole: false };
     for (const who of this.#metered.has(agent) ? [agent, WHOLE] : []) {
@@ -297,7 +311,8 @@ export class Budgets {
     const limit = this.#limits.get(who) ?? null;
     const until = limit === null ? null : (this.#shared?.pausedUntil(who, limit, now, wanted) ?? null);
     if (until === null) return false;
-    if (this.#asksAgainAt <= now) [this.#asksAgainAt, this.#mayHaveRoom] = [Infinity, true]; // its timer is replaced below
+    // The timer that is due is replaced below.
+    if (this.#asksAgainAt <= now) [this.#asksAgainAt, this.#mayHaveRoom] = [Infinity, true];
     if (until < this.#asksAgainAt) out.timer(SHARED_TIMER, (this.#asksAgainAt = until));
     return true;
   }
@@ -323,7 +338,7 @@ export function budgetStatus(record: Json): BudgetStatus {
   return reserved.tokens + reserved.nanoUsd === 0 ? status : { ...status, reserved: inDollars(reserved) };
 }
 
-/** Whether something is left beside what is used and reserved, and at least `wanted`. */
+/** Whether the budget, minus what is used and reserved, is above zero and at least `wanted`. */
 export function hasRoom(status: BudgetStatus, wanted: Spend): boolean {
   const [left, needed] = [roomIn(status), amountOf(wanted)];
   return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
@@ -344,7 +359,7 @@ export function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
   return { tokens, nanoUsd: Math.round(usd * NANO) };
 }
 
-/** The accounts that several partitions keep for one agent, or for the whole fleet, as one account under `limit`. */
+/** Sums the accounts that several partitions keep for one agent, or for the whole fleet, into one account under `limit`. */
 export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, now: Millis): BudgetStatus {
   let [total, window, reserved] = [ZERO, ZERO, ZERO];
   for (const account of accounts) {
@@ -402,7 +417,7 @@ function evaluate(stored: Account, now: Millis): Account {
   return { ...account, exhausted, resumesAt: exhausted && end !== Infinity && !isReached(ZERO) ? end : null };
 }
 
-/** Infinity if there is no window, or nothing in it to forget. */
+/** When the account's window ends. Infinity if it has no window, or nothing was spent in it. */
 function windowEnd({ limit, window, at }: Account): Millis {
   if (limit?.perMs === undefined || (window.tokens === 0 && window.nanoUsd === 0)) return Infinity;
   return at - (at % limit.perMs) + limit.perMs;

@@ -1,13 +1,19 @@
-/** Which items wait for which: the open calls of each handler. Rebuilt from the `caller` field of the called items. */
+/**
+ * The call graph of a flow actor: which items (messages at an agent) wait for which, through `ctx.call` and `ctx.callAll`. It is
+ * used to answer callers, cancel callees and detect deadlocks, and is rebuilt on load from the `caller` field of the called
+ * items.
+ *
+ * A lane is the set of an agent's items with one ordering key. They run one after the other.
+ */
 import { PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Item, Items } from './items.ts';
 
 const CALLERS_MAX = 256;
 
-/** One `call` or `callAll`. */
+/** The unfinished callees of one `call` or `callAll`. */
 export class Call {
   readonly open: Set<Item> = new Set();
-  /** Those that are not queued yet, from `#next` on. */
+  /** The callees that wait for the concurrency limit of a `callAll`. Those before the index `#next` have been queued. */
   readonly #deferred: Item[] = [];
   #next = 0;
 
@@ -23,14 +29,14 @@ export class Call {
 
 export class Calls {
   readonly #items: Items;
-  /** By the key of the calling item, then by position. */
+  /** By the key of the calling item, then by the position of the call in its step log. */
   readonly #calls = new PassingMap<string, Map<number, Call>>();
 
   constructor(items: Items) {
     this.#items = items;
   }
 
-  /** `callee` has a caller. */
+  /** Registers an item whose record has a `caller`. */
   add(callee: Item): void {
     const { key, at } = callee.record.caller!;
     let calls = this.#calls.get(key);
@@ -44,28 +50,31 @@ export class Calls {
     return this.#calls.get(callerKey)?.get(at);
   }
 
-  /** Of one call of an item, or of all. */
+  /** The unfinished callees of the item's call at the position `at`, or of all its calls. */
   openCallees(callerKey: string, at?: number): Item[] {
     const calls = this.#calls.get(callerKey);
     if (calls === undefined) return [];
     return (at === undefined ? [...calls.values()] : [calls.get(at)!]).flatMap(({ open }) => [...open]);
   }
 
-  /** Forgets one call of an item, or all. */
+  /** Forgets the item's call at the position `at`, or all its calls. */
   detach(callerKey: string, at?: number): void {
     const calls = this.#calls.get(callerKey);
     if (at !== undefined) calls?.delete(at);
     if (calls !== undefined && (at === undefined || calls.size === 0)) this.#calls.delete(callerKey);
   }
 
-  /** Whether `agent` is the caller or one of those that wait for it. */
+  /** Whether `agent` is the caller's agent, or that of an item further up its chain of callers. */
   isRecursive(caller: Item, agent: string): boolean {
     for (let item: Item | undefined = caller; item !== undefined; item = this.#items.get(item.record.caller?.key ?? ''))
       if (item.record.agent === agent || item.record.callers?.includes(agent) === true) return true;
     return false;
   }
 
-  /** `ItemRecord.callers` for a call that `caller` makes: the nearest agents and lanes, in any partition, that wait for it. */
+  /**
+   * The value of `ItemRecord.callers` for a call that `caller` makes: the nearest agents and lanes, in any partition, that wait
+   * for it.
+   */
   chainOf(caller: Item, laneOf: (item: Item) => string): string[] {
     const chain = new Set<string>();
     let item: Item | undefined = caller;
@@ -93,7 +102,7 @@ export class Calls {
   }
 }
 
-/** Short, because an ordering key can be long. */
+/** A short name for an agent's lane. It is hashed because an ordering key can be long. */
 export function laneName(agent: string, lane: string): string {
   return `${agent}/${sha256Hex(lane).slice(0, 24)}`;
 }

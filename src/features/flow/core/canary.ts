@@ -1,55 +1,62 @@
 /**
- * The next edition of one agent beside the one that works now: who has a message, how both do, and when that is decided. By its ordering
- * key a message belongs to one of them, and a key that went over stays there while the share grows. Owns the record of it; says nothing,
- * keeps no time. The rule is `judgeCanary` (structures); what it is held to here stands below.
+ * The canary release of one agent: a new version of its handler that runs beside the stable version. This file routes messages
+ * between the two, counts their outcomes, and decides when to widen the share, promote or roll back. A message is routed by its
+ * ordering key, and a key that has moved to the canary stays there while the share grows.
+ *
+ * The statistical test is `judgeCanary` in `core/structures`. The class only computes the `Release` record, which its caller
+ * stores. In stored fields, `edition` is the canary's version id.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { type CanaryVerdict, type Compared, type Counted, judgeCanary, percentileOf } from '../../../core/structures/canary.ts';
 import type { NextEdition } from './plan.ts';
 
-const HALF = 50; // after its first share half of the messages, then all
-/** Wrong in one of a hundred releases: two rates of three things each, at two shares, have a part of that each. */
+const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
+/** Allows a wrong verdict in 1 of 100 releases, divided among the tests: 2 versions, 3 rates and 2 shares. */
 const ODDS = 100 * (2 * 3 * 2);
-const LOOK_EVERY = 16; // messages that went well, until somebody looks whether that is enough
-const LATE_ALLOWED = 50_000; // of a million: what a p95 says
+const LOOK_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
+const LATE_ALLOWED = 50_000; // late messages per million, which is what a p95 target allows
 
-/** What one edition did since the share last changed, by its messages. */
+/** The outcomes of one version's messages since the share last changed. */
 export interface Tally {
-  /** First tries that ended, and those that failed. */
+  /** The number of first attempts that ended, and how many of them failed. */
   readonly tried: number;
   readonly failed: number;
-  /** Messages that came to an end, and those that it gave up. */
+  /** The number of messages that ended, and how many of them failed permanently. */
   readonly ended: number;
   readonly given_up: number;
-  /** Of the first tries that worked those over the target. */
+  /** The number of successful first attempts that exceeded the latency target. */
   readonly late: number;
 }
 
+/** The stored state of a canary. The tally `now` belongs to the stable version, and `next` to the canary. */
 export interface Release {
   readonly edition: string;
-  /** trying: beside the other one. */
+  /** `trying` means that the canary runs beside the stable version. */
   readonly state: 'trying' | 'promoted' | 'rolled-back';
-  /** Percent of the messages. */
+  /** The percentage of the messages that the canary receives. */
   readonly share: number;
-  /** What the program asked for: another wish begins anew. */
+  /** The initial share that the program configured. If that changes, the trial starts again. */
   readonly asked: number;
   readonly since: Millis;
   readonly now: Tally;
   readonly next: Tally;
-  /** Of the last step: by whom or what. */
+  /** The reason for the last change of state or share. */
   readonly why: string;
 }
 
 export type Decided = 'promoted' | 'rolled-back';
 
-/** promoted: it has all messages from here on. rolled-back: none. Null: it is so already. */
+/**
+ * The release after a promotion (the canary gets all messages) or a rollback (it gets none). Returns null if it is already in
+ * that state.
+ */
 export function decideRelease(release: Release, state: Decided, why: string, now: Millis): Release | null {
   return release.state === state ? null : { ...release, state, share: state === 'promoted' ? 100 : 0, why, since: now };
 }
 
 const NONE: Tally = { tried: 0, failed: 0, ended: 0, given_up: 0, late: 0 };
 
-/** One end of a try. `ms` is null where it failed. */
+/** The outcome of one attempt. `ms` is its duration, or null if it failed. */
 export interface Judged {
   readonly isFirst: boolean;
   readonly isLast: boolean;
@@ -62,7 +69,10 @@ export class Canary {
   readonly #isPartial: boolean;
   #release: Release;
 
-  /** `kept`: what was decided before, if it was about this edition. `isPartial`: it counts one partition, so it never advances by itself. */
+  /**
+   * `stored` is the stored release, which is continued if it is for this version. With `isPartial` the canary counts only one
+   * partition of a cluster, so it never widens its share by itself.
+   */
   constructor(plan: NextEdition, slo: number | null, kept: Release | null, now: Millis, isPartial: boolean) {
     this.#isPartial = isPartial;
     this.#plan = plan;
@@ -78,18 +88,21 @@ export class Canary {
     return this.#release;
   }
 
-  /** Whether what this edition gives up can still be done by the other one. */
+  /** Whether the stable version can still take over a message on which the canary has failed. */
   get isTrial(): boolean {
     return this.#release.state !== 'promoted';
   }
 
-  /** The edition that has what is ordered by this key; null = the one that works now. */
+  /** The canary's version id if it receives the messages with this ordering key, or null for the stable version. */
   editionOf(key: string): string | null {
     const { edition, share } = this.#release;
     return percentileOf(`${edition} ${key}`) < share ? edition : null;
   }
 
-  /** Counts one try. Answers what that decided, with the numbers that did; null = nothing. */
+  /**
+   * Counts one attempt of the canary, or of the stable version if `edition` is null. Returns the changed release if that led to a
+   * decision, and otherwise null.
+   */
   note(edition: string | null, { isFirst, isLast, ms }: Judged, now: Millis): Release | null {
     const release = this.#release;
     if (release.state !== 'trying' || (edition !== null && edition !== release.edition)) return null;
@@ -108,7 +121,7 @@ export class Canary {
     return isFault || tally.tried % LOOK_EVERY === 0 ? this.#judge(now) : null;
   }
 
-  /** What a person decides, whatever the numbers say. Null: it is so already. */
+  /** Promotes or rolls back, regardless of the counts. Returns null if the release is already in that state. */
   decide(state: Decided, why: string, now: Millis): Release | null {
     const decided = decideRelease(this.#release, state, why, now);
     if (decided !== null) this.#release = decided;
@@ -129,12 +142,15 @@ export class Canary {
     return this.#isPartial || verdicts.includes('open') ? null : this.advance(share, `no worse at ${share} %`, now);
   }
 
-  /** Takes the step after the share `from`. Null if the trial is no longer at that share. */
+  /**
+   * Widens the share from `from` to its next value, or promotes the canary. Returns null if the trial is no longer at that share.
+   */
   advance(from: number, why: string, now: Millis): Release | null {
     if (this.#release.state !== 'trying' || this.#release.share !== from) return null;
     if (from >= HALF) return this.decide('promoted', why, now);
     const decided: Release = { ...this.#release, share: HALF, why, since: now };
-    // Each share is judged by itself: a bad hour would count for whoever had more of it.
+    // Each share is judged on its own counts. Otherwise a bad hour would count against the version that had more of the traffic
+    // then.
     this.#release = { ...decided, now: NONE, next: NONE };
     return decided;
   }
@@ -143,8 +159,9 @@ export class Canary {
 const BY_PARTITIONS = 'the other partitions';
 
 /**
- * The verdict for all partitions, from the release of each. An operator's decision, which the first partition receives, comes
- * first. Then comes a rollback, by one partition's counts or by their sum at one share.
+ * The decision for a whole cluster, from the release of each partition, or null if there is none. An operator's decision, which
+ * the first partition receives, has priority. Otherwise the canary is rolled back if one partition has done so, or if the summed
+ * counts at one share are worse.
  */
 export function fleetVerdict(
   { costMax }: NextEdition,
@@ -164,7 +181,10 @@ export function fleetVerdict(
   return null;
 }
 
-/** The share that all partitions should reach, if `fleetVerdict` has no verdict. A new step needs the counts of every partition. */
+/**
+ * The share that all partitions should move to, if `fleetVerdict` returns null. Widening the share needs the counts of every
+ * partition.
+ */
 export function fleetStep(
   { costMax }: NextEdition,
   releases: readonly (Release | null)[],
@@ -173,14 +193,14 @@ export function fleetStep(
   const [ahead] = known.toSorted((a, b) => b.share - a.share);
   if (ahead?.state === 'promoted') return ahead;
   if (ahead === undefined || known.some(({ asked }) => asked !== ahead.asked)) return null;
-  if (known.some(({ share }) => share < ahead.share)) return ahead; // they have missed the last step
+  if (known.some(({ share }) => share < ahead.share)) return ahead; // some partitions have missed the last increase
   if (known.length < releases.length || judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')) return null;
   const { failed, tried } = sumTallies(known.map(({ next }) => next));
   const why = `no worse at ${ahead.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
   return { share: ahead.share < HALF ? HALF : 100, why };
 }
 
-/** `parts` have the same share. */
+/** Judges the summed counts of releases that have the same share. */
 function judgeSum(parts: readonly Release[], costMax: number): CanaryVerdict[] {
   const total = { now: sumTallies(parts.map(({ now }) => now)), next: sumTallies(parts.map(({ next }) => next)) };
   return comparisons(total).map(([, one]) => judgeCanary(one, parts[0]!.share < HALF ? HALF : 100, { odds: ODDS, costMax }));

@@ -1,6 +1,7 @@
 /**
- * Cancels items and what they have called. An item of an agent that registers compensations is not removed at once: when its run and
- * its callees have stopped, it runs again to find and run them.
+ * Cancels items (messages at an agent) in the flow actor, together with the items that they have called. If the agent registers
+ * compensations with `ctx.onAbort`, its item is not removed at once. When its run and its callees have stopped, the handler is
+ * replayed to find the compensations and run them.
  */
 import type { Id } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
@@ -9,13 +10,13 @@ import type { Lifecycle } from './lifecycle.ts';
 import { progressOf } from './retained.ts';
 import type { Ending } from './steps.ts';
 
-/** The agents whose handlers have ever called `onAbort`. */
+/** The table of the agents whose handlers have ever called `onAbort`. */
 export const COMPENSATING_TABLE = 'compensating';
 
 export class Cancellation {
   readonly #work: Lifecycle;
   readonly #compensating = new Set<string>();
-  /** By the key of their caller: cancelled callees that have not stopped. */
+  /** The cancelled callees that have not stopped yet, by the key of their caller. */
   readonly #stopping = new Map<string, Set<Item>>();
 
   constructor(work: Lifecycle) {
@@ -37,7 +38,7 @@ export class Cancellation {
     out.put(COMPENSATING_TABLE, agent, true);
   }
 
-  /** Cancels a message, or an input with all that it has caused. Returns 0 if nothing was open. */
+  /** Cancels a message, or an input with all messages that it has caused. Returns 0 if none of them was open. */
   cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
     const { items, partition } = this.#work;
     const count = this.cancel([...items.causedBy(id)], context, out);
@@ -47,11 +48,11 @@ export class Cancellation {
     return Math.max(count, Number(isOpenElsewhere));
   }
 
-  /** Cancels items and everything that they have called. Returns how many that were. */
+  /** Cancels items and everything that they have called. Returns the number of items cancelled. */
   cancel(items: Item[], context: Context, out: ColdEffects): number {
     const work = this.#work;
     let count = 0;
-    // A list that grows instead of recursion: calls can be nested deeply.
+    // Callees are appended to the list instead of cancelled recursively, because calls can be nested deeply.
     for (const item of items) {
       const { record, key } = item;
       if (record.cancelled === true) continue;
@@ -70,20 +71,21 @@ export class Cancellation {
         this.stopped(item, context, out);
         continue;
       }
-      // Another partition hears of it only when it has stopped.
+      // Report the cancellation at once, unless compensations will run or another partition waits. Those get it when the item has
+      // stopped.
       if (!this.compensates(record.agent) && record.origin === undefined) work.passOn(item, cancelled(item), context, out);
     }
     return count;
   }
 
-  /** Marks an item as cancelled, also when it is loaded or retried. */
+  /** Marks an item as cancelled. Also called when a cancelled item is loaded or retried. */
   resume(item: Item): void {
     const { owner } = item.record;
     item.record.cancelled = true;
     if (owner !== undefined) this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
   }
 
-  /** A cancelled item is no longer running. */
+  /** Call when a cancelled item is no longer running. Queues its compensations, or removes it if it has none. */
   stopped(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
@@ -93,14 +95,17 @@ export class Cancellation {
     work.requeue(item);
   }
 
-  /** Removes a cancelled item. `outcome`: how its compensations ended, or what the partition of a stand-in has reported. */
+  /**
+   * Removes a cancelled item. `outcome` is how its compensations ended (true if any ran) or, if another partition handled the
+   * item, what that partition reported.
+   */
   end(item: Item, outcome: Ending | null, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
     const { recovery } = work;
     const isHere = record.remote === undefined && record.deferred === undefined;
     const isOwned = record.owner !== undefined || (isHere && recovery.retained.get(item.key) !== undefined);
-    // Compensated work must not continue, and its repetition needs new idempotency keys.
+    // If the caller repeats the call, compensated work must start from the top, under new idempotency keys.
     if (isOwned && isHere && outcome?.value === true) recovery.restart(item, context.nextId(), out);
     const keepsLog = isOwned && isHere;
     if (keepsLog) {
@@ -111,7 +116,7 @@ export class Cancellation {
     work.passOn(item, cancelled(item), context, out);
   }
 
-  /** Call when an item is removed. Its caller may have waited for that. */
+  /** Call when an item is removed. Wakes its caller if that was waiting for its cancelled callees to stop. */
   removed(item: Item): void {
     const { owner } = item.record;
     const stopping = owner === undefined ? undefined : this.#stopping.get(owner);
@@ -125,7 +130,7 @@ export class Cancellation {
     return this.#stopping.has(key);
   }
 
-  /** The caller no longer needs anything of its callees that are still stopping. */
+  /** Detaches the callees that are still stopping from their caller, which no longer needs them. */
   disown(owner: string): void {
     const caller = this.#work.items.get(owner);
     for (const item of this.#stopping.get(owner) ?? []) {
