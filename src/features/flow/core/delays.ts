@@ -1,4 +1,7 @@
-/** Messages that join their agent's queue later: those that were sent with a delay, and those of an agent that debounces. */
+/**
+ * Holds back the items (messages at an agent) that join their agent's queue later: those that were sent with a delay, and those
+ * of an agent that debounces. An item's lane is its ordering key, and `record.from` is the time at which it is due.
+ */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import type { InputOptions } from './input-options.ts';
@@ -7,14 +10,14 @@ import type { Lifecycle } from './lifecycle.ts';
 
 export class Delays {
   readonly #work: Lifecycle;
-  /** By agent and lane: the newest message, which waits for a pause. */
+  /** The newest message of each burst, which waits for the debounce interval. The key is `<agent>/<lane>`. */
   readonly #debounced = new Map<string, Item>();
 
   constructor(work: Lifecycle) {
     this.#work = work;
   }
 
-  /** Queues a new item, now or later. It holds no ordering key until then. */
+  /** Queues a new item, now or when it is due. Until then it does not block other messages with its ordering key. */
   admit(item: Item, { delayMs = 0, at }: InputOptions, context: Context, out: ColdEffects): void {
     const until = at === undefined ? context.now + delayMs : at + this.#work.waits.clockOffset;
     if (until <= context.now) return this.#debounce(item, context, out);
@@ -26,7 +29,7 @@ export class Delays {
     this.#hold(item, item.record.from, out);
   }
 
-  /** The timer of a delayed item has fired. */
+  /** Call when the timer of a delayed item has fired. */
   fire(item: Item, context: Context, out: ColdEffects): void {
     const { date, since } = item.record.delayed!;
     // The wall clock may have been set back meanwhile.
@@ -38,7 +41,7 @@ export class Delays {
     else this.#work.enqueue(item, context.now);
   }
 
-  /** The item is due or removed. */
+  /** Clears the delay of an item that is due or is being removed. */
   release(item: Item): void {
     if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#laneOf(item)) === item)
       this.#debounced.delete(this.#laneOf(item));

@@ -1,4 +1,8 @@
-/** The canaries of a flow's agents: which version gets a message, and the records and ledger entries of their releases. */
+/**
+ * The canary releases of all agents of a flow actor. Chooses the version that handles each item (a message at an agent), and
+ * writes the records and ledger entries of the releases. `canary.ts` makes the decisions. In stored fields, `edition` is a
+ * canary's version id.
+ */
 import type { flow } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -9,7 +13,7 @@ import type { Line } from './line.ts';
 
 export const RELEASE_TABLE = 'release';
 
-/** The counts of all partitions allow the step after the share `from`. */
+/** Tells a partition to widen a canary's share beyond `from` percent, because the counts of all partitions allow it. */
 export interface Advance {
   readonly agent: string;
   readonly edition: string;
@@ -43,12 +47,15 @@ export class Editions {
       this.#canaries.set(agent.name, canary);
       out.put(RELEASE_TABLE, agent.name, canary.release as unknown as Json);
     }
-    // A rollback is remembered even while the program leaves the canary out.
+    // Delete the records of canaries that the program no longer has. A rollback is kept, in case the same canary is added again.
     for (const [name, { state }] of releases)
       if (state !== 'rolled-back' && !this.#canaries.has(name)) out.put(RELEASE_TABLE, name, null);
   }
 
-  /** The canary version for the next run; undefined for the stable one. A message with stored steps keeps its version if it can. */
+  /**
+   * The canary version for the item's next run, or undefined for the stable version. A message with stored steps keeps its
+   * version if it can.
+   */
   choose({ record }: Item, routingKey: string): string | undefined {
     const canary = record.returned === undefined ? this.#canaries.get(record.agent) : undefined;
     if (canary === undefined) return undefined;
@@ -60,12 +67,15 @@ export class Editions {
     return this.#canaries.has(agent);
   }
 
-  /** Whether the stable version can still take over from the version of the last run. */
+  /** Whether the item last ran on a canary from which the stable version can still take over. */
   isTrial({ record }: Item): boolean {
     return record.edition !== undefined && this.#canaries.get(record.agent)?.isTrial === true;
   }
 
-  /** Counts an attempt; `ms` is null if it failed. A message that the canary gave up says nothing about the stable version. */
+  /**
+   * Counts an attempt. `ms` is its duration, or null if it failed. A message that the canary has already failed on is not counted
+   * against the stable version.
+   */
   judge(item: Item, ms: number | null, isLast: boolean, now: Millis, out: Effects): void {
     const { agent, edition = null, returned } = item.record;
     const canary = this.#canaries.get(agent);
@@ -76,7 +86,7 @@ export class Editions {
     if (decided !== null) this.#decided(agent, decided, now, out);
   }
 
-  /** An operator's decision. Answers the sender. */
+  /** Applies an operator's promotion or rollback, and replies to the sender. */
   decide({ agent, edition, to, by }: flow.Decide, now: Millis, out: Effects): void {
     const canary = this.#canaries.get(agent);
     if (canary?.release.edition !== edition)

@@ -1,13 +1,19 @@
-/** What the eraser of a partition asks of the flow's actor. */
+/**
+ * A request to the flow actor to erase an end user's data. The eraser, which runs outside the actor, finds the records and sends
+ * it.
+ */
 import type { AuditEntry } from '../../../core/ports/index.ts';
 
 export interface ErasureRequest {
   readonly do: 'erase';
-  /** The user's hash. */
+  /** The hash of the user's id. */
   readonly user: string;
-  /** An open item is cancelled. */
+  /** The records to delete. A record of a message that is still open cancels that message. */
   readonly records?: readonly (readonly [table: string, key: string])[];
-  /** The owners of states. Each is deleted unless a message is using it, or others have written it and its key is not the user's id. */
+  /**
+   * The states to delete, each as `<agent>/<ordering key>`. A state is kept if a message is using it, or if other users have
+   * written it and its ordering key is not this user's id.
+   */
   readonly states?: readonly string[];
   /** A key to add to `USER_TABLE`. */
   readonly mark?: string;

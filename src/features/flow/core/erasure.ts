@@ -1,4 +1,9 @@
-/** The actor's part in erasing a user. The eraser finds the records, and the actor removes them together with what it holds in memory. */
+/**
+ * The flow actor's part in erasing an end user. The eraser, which runs outside the actor, finds the records. The actor removes
+ * them, together with its copies in memory.
+ *
+ * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as JSON, or `#` and a hash if that is long.
+ */
 import type { ColdEffects, Context, RecordsInput } from '../../../core/ports/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
@@ -12,7 +17,7 @@ import type { Workload } from './workload.ts';
 
 export const ERASURE_READ = '#erasure ';
 
-/** Whether the ordering key of a state is the id of this user. */
+/** Whether the ordering key of a state is the id of this user. `user` is the hash of that id. */
 export function isKeyedByUser(owner: string, user: string): boolean {
   const lane = owner.slice(owner.indexOf('/') + 1);
   return userHash(userKey(lane.startsWith('"') ? (JSON.parse(lane) as string) : lane)) === user;
@@ -21,7 +26,9 @@ export function isKeyedByUser(owner: string, user: string): boolean {
 export class Erasure {
   readonly #work: Workload;
   readonly #breakers: Map<string, BreakerStatus>;
-  /** By the key of the read of its writers, which is journaled and so must not name the state. */
+  /**
+   * The states whose list of writers is being read, by the key of that read. The key is journaled, so it must not name the state.
+   */
   readonly #states = new Map<string, { readonly owner: string; readonly user: string }>();
   #reads = 0;
 
@@ -41,7 +48,10 @@ export class Erasure {
     if (entry !== undefined) out.audit(entry);
   }
 
-  /** The answer reflects every write so far, so no other user's message can come between the check and the deletion. */
+  /**
+   * Receives the writers of a state, and deletes the state if it belongs to the user alone. The read reflects every write so far,
+   * so no other user's message can come between the check and the deletion.
+   */
   read({ key, records }: RecordsInput, out: ColdEffects): void {
     const { owner, user } = this.#states.get(key)!;
     this.#states.delete(key);

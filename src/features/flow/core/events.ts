@@ -1,9 +1,12 @@
-/** What happens to messages, for log lines. Events are records in a ring, so that a listener hears of them only once they are durable. */
+/**
+ * The events that a flow actor reports about its messages, from which log lines are made. Events are written as records in a ring
+ * buffer, so that a listener receives them only once they are durable.
+ */
 import type { ErrorInfo, Id } from '../../../core/kernel/index.ts';
 
 export const EVENT_TABLE = 'event';
 
-const RING = 1_024; // more than one commit usually has
+const RING = 1_024; // slots in the ring buffer: more events than one commit usually has
 
 /**
  * Something that happened to a message. `failed` is one attempt of the handler or of a step, `waiting` a sleep, signal or call,
@@ -28,9 +31,9 @@ export interface FlowEvent {
   readonly correlation: Id;
   /** The type of its contract. */
   readonly type: string;
-  /** From 1. */
+  /** The number of the attempt, starting at 1. */
   readonly attempt: number;
-  /** The error, or what it waits for. */
+  /** The error message, or what the message waits for. */
   readonly detail?: string;
   /** The class, the stack and the cause of the error. */
   readonly error?: ErrorInfo;

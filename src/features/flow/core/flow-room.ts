@@ -1,7 +1,10 @@
 /**
  * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
- * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it. This
- * file loads the records and dispatches the inputs; `workload.ts` and `runs.ts` act on them.
+ * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
+ * This file loads the records and dispatches the inputs, and `workload.ts` and `runs.ts` act on them.
+ *
+ * An item is one message at one agent, and `lines` are the agents' queues. In a cluster, each partition of a fleet has its own
+ * actor. A message with a gated contract passes through the host's policy gate and then comes back to the actor.
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -49,7 +52,7 @@ import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
 import { userIn, userOf, withUser } from './users.ts';
 
-/** Has a record from `StopIntent` until the next load. */
+/** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
 const STOPPED_TABLE = 'stopped';
 
 const COLD_TABLES = [
@@ -88,7 +91,7 @@ export type FlowQuestion =
   | { readonly ask: 'pending'; readonly id: string }
   | { readonly ask: 'reservation'; readonly key: string }
   | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
-  /** Of a partition: the next transfers to another one. */
+  /** In a cluster: the next transfers that this partition has for the partition `to`. */
   | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
   | { readonly ask: 'streams' | 'congested' };
 
@@ -172,7 +175,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     work.restore(items, now, out);
     for (const item of items) runs.reserveForCalls(item, out);
     work.items.flush(out);
-    out.timer(EXPIRY, now); // also the first input, which starts the handlers
+    out.timer(EXPIRY, now); // this timer is also the actor's first input, which starts the handlers
   }
 
   handle(input: ColdRoomInput | LocalInput, context: Context, out: ColdEffects): void {
@@ -235,7 +238,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
 
   #loadStream(table: string, key: string, value: Json): void {
     const transfer = value as unknown as Transfer;
-    // Code that has dropped the agent would hold up the stream for good.
+    // Fail the load if the code no longer has this agent or contract. The transfer would block its stream forever.
     if (table === OUTBOUND_TABLE && transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
     this.#work.partition!.streams.load(table, key, value);
   }
@@ -264,7 +267,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (retried !== undefined) return work.requeue(retried);
     this.#runs.budgets.fire(timer);
     const woken = work.waits.fire(timer, now, out);
-    // A loop that waits for a timer in each round is meant to go on.
+    // Reset the loop detection: a cycle that waits for a timer in each round is meant to go on.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
     if (input !== undefined) Object.assign(input, { looped: 0, since: now });
   }
@@ -280,7 +283,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const { refusal, unsent, running } = item.record;
     if (unsent === true) work.delegate(item, out);
     else if (refusal !== undefined) work.recovery.giveUp(item, refusal, context, out);
-    else if (!running && work.lineOf(item).isRunning(key)) this.#runs.start(item, context, out); // else it lost its slot meanwhile
+    // Otherwise the item has lost its slot meanwhile.
+    else if (!running && work.lineOf(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
@@ -300,7 +304,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const work = this.#work;
     const by = personOf(envelope, this.#options.address);
     if (type === flow.ReportIntent.type) {
-      // Only from the journals of earlier releases.
+      // Only the journals of earlier releases contain this message.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === ChargeIntent.type) {
       const { key, spend, entry } = data as Charge;
@@ -344,7 +348,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     }
   }
 
-  /** An input, a gated message that has passed the gate, or a retried dead letter. */
+  /** Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. */
   #take(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { address, takes, namesSenders } = this.#options;
@@ -353,10 +357,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isOwn = envelope.source.startsWith(`${address}/${FLOW_ROOM}`);
     const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
-    // The journal keeps an input even if it is refused below.
+    // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
     if (user !== undefined && !isOwn) link(user, 'message', id, out);
-    // A gated message has to come under its own contract, and what agents send each other cannot come from outside.
+    // A gated message must arrive under its own contract, not wrapped. Messages between agents are not accepted from outside.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
       return out.answer({
         refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
@@ -371,9 +375,10 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
     const digest = isOwn ? null : digestOfKey(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
-    // The host has forgotten the key, but its message is still open.
+    // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
-    // The name belongs to a message of another contract, so no checksum can match.
+    // The chosen id belongs to a message of another contract. Reply with a checksum that cannot match, so that the sender sees a
+    // conflict.
     if (options?.name !== undefined && work.items.ofMessage(id).length > 0) return out.answer(`${id} -`);
     if (!isOwn) work.follow(correlation, context.now);
     const person = personOf(envelope, address);
@@ -386,7 +391,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (only === undefined) {
       const receipt = digest === null ? id : receiptOf(id, type, data as Json);
-      if (!isOwn) out.answer(receipt); // a duplicate gets the same answer, and so the id of the first
+      if (!isOwn) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
       return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey, options }, context, out);
     }
@@ -403,12 +408,15 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   }
 }
 
-/** Null for an input without an idempotency key. */
+/** A short hash of the input's idempotency key, or null if it has none. */
 function digestOfKey(contract: Contract, envelope: Envelope): string | null {
   return envelope.idempotencyKey === envelope.id ? null : sha256Hex(deedOf(contract, envelope)).slice(0, 24);
 }
 
-/** A dead letter of an input has the input's id at the end of its idempotency key. */
+/**
+ * The id under which the result of a retried dead letter is stored. A dead letter of an input has it at the end of its
+ * idempotency key.
+ */
 function resultIdOf({ idempotencyKey }: Envelope): Id | undefined {
   const id = idempotencyKey.split(' ')[2];
   return id !== undefined && isId(id) ? id : undefined;

@@ -1,4 +1,7 @@
-/** The actor `flow`: agents that exchange messages under contracts, each message handled once. */
+/**
+ * The deterministic core of a flow: the actor that queues messages for agents, stores their steps, and completes each message
+ * once.
+ */
 export {
   OUTPUT_AGENT,
   TOOL_AGENT,

@@ -1,4 +1,7 @@
-/** What a sender decides about one message apart from its data: its chosen id, its attributes, when it starts and its priority. */
+/**
+ * The options that a sender can set for one message, as the flow actor receives them: a chosen id, attributes, a start time and a
+ * priority.
+ */
 
 /** Values by which `find` selects messages. */
 export type Attributes = Readonly<Record<string, string | number | boolean>>;
@@ -8,12 +11,12 @@ export interface InputOptions {
   readonly name?: string;
   readonly attributes?: Attributes;
   readonly delayMs?: number;
-  /** A time on the wall clock. */
+  /** When the message joins its queue, in milliseconds since the epoch. */
   readonly at?: number;
   readonly priority?: number;
-  /** Of the message in another fleet that has called this one. */
+  /** The end user of the message in another fleet that has called this one. */
   readonly user?: string;
-  /** Of a handler's gather: the agent that asks, and the only one that is asked. */
+  /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */
   readonly from?: string;
   readonly to?: string;
 }

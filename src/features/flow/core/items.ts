@@ -1,6 +1,9 @@
 /**
- * The open items of a flow: one for each message and agent that has not finished it. An item's record is small and stays in memory.
- * Its message and its step log are cold records, each written once.
+ * The open items of a flow actor. An item is one message at one agent that has not finished it. Its record is small and stays in
+ * memory. Its message and its step log are cold records, which are written once and read from disk when needed.
+ *
+ * A run is one call of the handler. An attempt spans several runs if the handler is suspended in between. In a cluster, a
+ * stand-in is a local item that waits for the result of an item in another partition.
  */
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
@@ -14,16 +17,16 @@ import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
 
-const TEXT_CHARS_MAX = 100_000; // quoting at most doubles it, which a record still holds
+const TEXT_CHARS_MAX = 100_000; // JSON escaping at most doubles this, which still fits into a record
 const NO_TRIES: readonly Tried[] = [];
 
-/** The operation that waits for an item's result. */
+/** The call that waits for an item's result: the key of the calling item, and the call's position `at` in its step log. */
 export interface Caller {
-  /** What the caller has set aside until the call ends. */
+  /** The budget that the caller has reserved until the call ends. */
   readonly reserve?: Spend;
   readonly key: string;
   readonly at: number;
-  /** For a `callAll`: the position of this call in it. */
+  /** For a `callAll`: the index of this callee in its list. */
   readonly index?: number;
   /** The name of the operation, if that is not the called contract. */
   readonly name?: string;
@@ -32,23 +35,23 @@ export interface Caller {
 /** Crashes of the process during an item's runs, since it last stored a step. */
 export interface Crashes {
   readonly count: number;
-  /** Those in which no other handler was running. */
+  /** The number of those crashes in which no other handler was running. */
   readonly alone: number;
-  /** The length of the step log at the last one. */
+  /** The length of the step log at the last crash. */
   readonly log: number;
 }
 
-/** See `views.ts`. */
+/** What callers can see of a message while it runs. See `views.ts`. */
 export interface View {
   /** When the message was sent. */
   readonly time: Millis;
   name?: string;
-  /** That of the receipt, by which a repeated name with other data is recognised. */
+  /** The checksum of the message's data, which reveals when its chosen id (`name`) is reused with other data. */
   checksum?: string;
   attributes?: Attributes;
   /** The number of batches in its stream. */
   batches?: number;
-  /** The last write that was applied. */
+  /** The token of the last stream write that was applied, for deduplication. */
   written?: string;
 }
 
@@ -60,88 +63,103 @@ export class ItemRecord {
   /** The order of arrival among all items. */
   order = 0;
   at: Millis = 0;
-  /** The canonical JSON of the message's ordering key. */
+  /** The message's ordering key, as canonical JSON. */
   orderingKey: string | undefined = undefined;
-  /** Its activity was started, so the host will deliver an outcome. */
+  /** Whether its activity was started, so that the host will deliver an outcome. */
   running = false;
-  /** If running, since when; otherwise the earliest time of the next attempt. */
+  /** While the item runs, the start of the run. Otherwise the earliest time of the next attempt. */
   from: Millis = 0;
   tries: readonly Tried[] = NO_TRIES;
-  /** Failed attempts that are no longer listed in `tries`. */
+  /** The number of failed attempts that are no longer listed in `tries`. */
   unlisted: number | undefined = undefined;
   /** The canary version of the last attempt. */
   edition: string | undefined = undefined;
-  /** Failed attempts that no longer count: those before its last progress, and those of the other version. */
+  /** The number of failed attempts that no longer count: those before the last progress, and those of another version. */
   before: number | undefined = undefined;
-  /** The canary gave up, so the stable version takes over. */
+  /** Set when the canary has failed permanently, so that the stable version takes over. */
   returned: true | undefined = undefined;
   run: number | undefined = undefined;
   /** The length of the step log. */
   log: number | undefined = undefined;
   /** The handler's `now`, if it is not `from`. */
   now: Millis | undefined = undefined;
-  /** `suspended`: until a wait ends. `approval`: until an operator decides. `resumed`: the next run continues the attempt. */
+  /**
+   * `suspended` lasts until a wait ends, and `approval` until an operator decides. `resumed` means that the next run continues
+   * the attempt.
+   */
   wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
   spends: number | undefined = undefined;
   /** What its runs have spent, for the ledger. */
   usage: { readonly tokens: number; readonly usd: number } | undefined = undefined;
-  /** What counts against `maxCostUsd`. Unlike `usage`, it outlasts a dead letter. */
+  /** The spending that counts against `maxCostUsd`. Unlike `usage`, it is kept when a dead letter is retried. */
   declare spentUsd?: number;
   /** The id under which its result is stored. */
   resultId: Id | undefined = undefined;
   caller: Caller | undefined = undefined;
-  /** A call of a `callAll` that is not queued yet, because of its concurrency. */
+  /** Set for a callee of a `callAll` that is not queued yet, because of the call's concurrency limit. */
   deferred: true | undefined = undefined;
-  /** Cancelled, and still stopping or compensating. */
+  /** Set while a cancelled item is still stopping or compensating. */
   cancelled: true | undefined = undefined;
   crashes: Crashes | undefined = undefined;
-  /** It becomes a dead letter as soon as its message has been read. */
+  /** Why the item becomes a dead letter, which happens as soon as its message has been read from disk. */
   refusal: Refusal | undefined = undefined;
-  /** It is in no queue: it stands in for an item of this partition, whose ending it passes on. */
+  /** Set for a stand-in: the partition that handles the message. A stand-in is in no queue, and only passes on the result. */
   remote: number | undefined = undefined;
-  /** A stand-in whose message is sent as soon as it has been read. */
+  /** Set for a stand-in whose message still has to be read from disk and sent. */
   unsent: true | undefined = undefined;
-  /** The partition of its stand-in. */
+  /** The partition with the stand-in that waits for this item. */
   origin: number | undefined = undefined;
   /** For a call from another partition: the agents and the ordering keys of the handlers that wait for it. */
   callers: readonly string[] | undefined = undefined;
-  /** The packed trace context of its latest run, once that has reported one. */
+  /** The packed trace context of its latest run, once that run has reported one. */
   trace: string | undefined = undefined;
-  /** It first ran under record version 3 or later: its steps are retried in place, and their keys do not depend on positions. */
+  /**
+   * Set if it first ran under record version 3 or later. Its steps are then retried within one operation, and their idempotency
+   * keys depend on their names instead of their positions.
+   */
   named: true | undefined = undefined;
-  /** Of an input with an idempotency key: a digest of the key, then the checksum of its receipt. */
+  /** For an input with an idempotency key: `<digest of the key> <checksum of the data>`. */
   inputKey: string | undefined = undefined;
 
-  // Most items never have these, so they take no memory until they are set.
+  // The `declare` fields below are rare, and take no memory until they are set.
   /** Why its last run failed, while `refusal` is set. */
   declare failure?: Failure | undefined;
-  /** Added to all its idempotency keys since it was started again. */
+  /** A salt that is added to all its idempotency keys after a restart from the top. */
   declare restart?: string | undefined;
-  /** Added to the idempotency keys of its steps since it was retried from one of them. */
+  /** A salt that is added to the idempotency keys of its steps after a retry from a given step. */
   declare repeat?: string | undefined;
-  /** A retried dead letter that did not match its handler. It starts again if it still does not. */
+  /** Set for a retried dead letter whose step log did not match its handler. It restarts from the top if it still does not. */
   declare restartsOnMismatch?: true | undefined;
   /** The key of its caller, if that is in another partition or no longer waits for it. The caller may make the call again. */
   declare owner?: string | undefined;
-  /** It owns callees that failed or were cancelled, here and in these partitions. */
+  /**
+   * Set if some of its callees have failed or were cancelled, and are retained for a repeated call. Lists the other partitions
+   * that have any.
+   */
   declare leftIn?: readonly number[] | undefined;
-  /** Its next runs only find and run its compensations. */
+  /** Set once its runs only replay the handler to find and run its compensations. */
   declare compensating?: true | undefined;
-  /** It does not start before its cancelled callees have stopped. */
+  /** Set if it must not start before its cancelled callees have stopped. */
   declare awaitsCallees?: true | undefined;
-  /** Suspended, and an operation waits for room in a budget. */
+  /** Set while it is suspended and one of its operations waits for a budget. */
   declare overBudget?: true | undefined;
   declare view?: View | undefined;
   declare priority?: number | undefined;
   declare user?: string | undefined;
-  /** It is in no queue before `from`. `date`: that time on the wall clock. `since`: it is debounced, in a burst that began then. */
+  /**
+   * Set while it waits outside the queue until `from`. `date` is that time on the wall clock. `since` is the start of the burst,
+   * if the item is debounced.
+   */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
-  /** Of a call: the agent whose placement applies to it, if that is not its own. */
+  /** For a callee: the agent whose placement applies to it, if that is not its own agent. */
   declare placedWith?: string | undefined;
   /** The hash of its key under its agent's `perKey` limits. */
   declare limitKey?: string | undefined;
   declare permit?: 'asked' | 'granted' | undefined;
-  /** Under a `perKey` budget: what its permit still lets it spend, and what a step needs for which that was too little. */
+  /**
+   * Under a `perKey` budget: what its permit still lets it spend (`allowance`), and what a step needs that did not fit
+   * (`wanted`).
+   */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
 }
@@ -150,13 +168,13 @@ export class Item {
   readonly key: string;
   readonly id: Id;
   readonly record: ItemRecord;
-  /** Null while it is only in the store. */
+  /** The message, or null while it is only on disk. */
   message: FlowMessage | null = null;
   /** The length of the step log when an operation last ended, or its pause did. */
   endedAt = 0;
-  /** Lists that the current run has staged, by position. */
+  /** The lists that the current run has sent in parts, such as the arguments of a `callAll`, by operation position. */
   staged: Map<number, Json[]> | null = null;
-  /** What its running steps have set aside of its allowance, by position. */
+  /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
@@ -206,7 +224,7 @@ export class Items {
     return this.#byKey.get(key);
   }
 
-  /** The items of one message. */
+  /** The items of one message: one for each agent that has not finished it. */
   ofMessage(id: string): Item[] {
     return this.#agents.flatMap((agent) => this.#byKey.get(`${agent}/${id}`) ?? []);
   }
@@ -231,14 +249,17 @@ export class Items {
     return this.causedBy(id)[Symbol.iterator]().next().done !== true;
   }
 
-  /** Record version 1 kept the message in the item. `contractOf` may throw for a type that the flow no longer has. */
+  /**
+   * Loads a stored item, and migrates one of record version 1, which contained its message. `findContract` may throw for a type
+   * that the flow no longer has.
+   */
   load(key: string, value: Json, contractOf: (agent: string, type: string) => Contract, out: Effects): Item {
     const { message, ...stored } = value as unknown as ItemRecord & { readonly message?: FlowMessage };
     const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
     const { record } = item;
     const contract = contractOf(record.agent, message?.type ?? record.type);
-    record.type = contract.type; // one string for all items
-    if (record.correlation === item.id) record.correlation = item.id; // likewise one string instead of three
+    record.type = contract.type; // share one string among all items, to save memory
+    if (record.correlation === item.id) record.correlation = item.id; // likewise, share the id string
     if (record.resultId === item.id) record.resultId = item.id;
     if (record.tries.length === 0) record.tries = NO_TRIES;
     if (message !== undefined) this.#attach(item, message, contract, out);
@@ -259,13 +280,16 @@ export class Items {
     return item;
   }
 
-  /** A delayed item takes its place behind those that have arrived meanwhile. */
+  /**
+   * Renews the arrival time and order of a delayed item that is due, so that it queues behind the items that have arrived
+   * meanwhile.
+   */
   arriveAgain(item: Item, now: Millis): void {
     Object.assign(item.record, { order: (this.#order += 1), at: now, from: 0 });
     this.save(item);
   }
 
-  /** Call after changing its record. */
+  /** Call after changing an item's record. `flush` writes it. */
   save(item: Item): void {
     this.#changed.add(item);
   }
@@ -336,7 +360,10 @@ function digestIn(inputKey: string): string {
   return inputKey.split(' ', 1)[0]!;
 }
 
-/** A record of `PAYLOAD_TABLE`. As text it keeps the order of its fields, which a handler that runs again may depend on. */
+/**
+ * Encodes a record of `PAYLOAD_TABLE`. The message is stored as text if possible, which keeps the order of its fields. A replayed
+ * handler may depend on that order.
+ */
 export function messageRecord(message: FlowMessage): Json {
   const text = blobOf(message.data) === null ? JSON.stringify(message) : null;
   return text !== null && text.length <= TEXT_CHARS_MAX ? text : (message as unknown as Json);

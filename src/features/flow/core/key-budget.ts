@@ -1,12 +1,13 @@
 /**
- * The budget of one key of an agent. The partition that owns the key keeps its account, and gives each run an allowance with its
- * permit. A step starts only within that allowance, so the limit needs no further round trip in a cluster.
+ * The arithmetic of an agent's `perKey` budget, which limits the spending for each key, such as a customer. The partition that
+ * owns a key keeps its account, and gives each run of a handler an allowance together with its permit to start (see
+ * `key-limits.ts`). A step starts only within that allowance, so enforcing the limit needs no further round trip in a cluster.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import { type Amount, amountOf, sum, ZERO } from './budgets.ts';
 import type { Budget } from './plan.ts';
 
-/** By group: its `KeyAccount`. */
+/** Has a `KeyAccount` under `<agent>/<hash of the key>`. */
 export const KEY_BUDGET_TABLE = 'key-budget';
 
 /** Stands for no limit, because records hold only finite numbers. */
@@ -24,7 +25,10 @@ export function renewsAt({ at }: KeyAccount, { perMs }: Budget): Millis {
   return perMs === undefined ? Infinity : at - (at % perMs) + perMs;
 }
 
-/** A run's share of what neither was used nor is `held` by other runs, and at least `wanted`. Null if that does not fit. */
+/**
+ * The allowance for one run: what is neither `used` nor `held` by other runs, divided by the free `slots`, but at least `wanted`.
+ * Returns null if too little is left.
+ */
 export function allowanceOf(
   budget: Budget,
   used: Amount,
@@ -41,7 +45,7 @@ export function allowanceOf(
   return covers(allowance, LEAST) ? allowance : null;
 }
 
-/** Whether something is left of an allowance, and at least `wanted`. */
+/** Whether an allowance is above zero, and at least `wanted`. */
 export function covers(allowance: Amount, wanted: Amount): boolean {
   return allowance.tokens >= Math.max(1, wanted.tokens) && allowance.nanoUsd >= Math.max(1, wanted.nanoUsd);
 }

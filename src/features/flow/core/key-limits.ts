@@ -1,6 +1,9 @@
 /**
- * The concurrency, rate and budget limits for each key of an agent. A key belongs to one partition, which grants a permit for each run. An
- * item in another partition asks with a transfer, so the limits are exact in a cluster and need no rerouting of messages.
+ * Enforces an agent's `perKey` limits: the concurrency, rate and budget for each value of a key, such as a customer. Each run of
+ * an item (a message at an agent) needs a permit, which the partition that owns the key grants. An item in another partition
+ * requests it with a transfer, so the limits are exact in a cluster without rerouting messages.
+ *
+ * A group is the state of one key of one agent. An allowance is the part of the key's budget that comes with a permit.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -14,7 +17,7 @@ import { burstOf } from './rate.ts';
 import type { FlowMessage } from './speech.ts';
 import type { PermitTransfer } from './streams.ts';
 
-/** By the key of the item. */
+/** Has a `Permit` under the key of each item that has requested one. */
 export const PERMIT_TABLE = 'permit';
 /** By group: the theoretical arrival time of the generic cell rate algorithm, while that is in the future. */
 export const KEY_RATE_TABLE = 'key-rate';
@@ -29,30 +32,30 @@ interface Permit {
   readonly from?: number;
   readonly priority: number;
   readonly order: number;
-  /** It starts an attempt, which counts against the rate limit once it has started. */
+  /** Whether the run starts a new attempt, which counts against the rate limit once it has started. */
   needsRate: boolean;
   isGranted: boolean;
   readonly wanted?: Amount;
-  /** What its run may still spend. */
+  /** What the run may still spend. */
   allowance?: Amount;
 }
 
 interface Group {
-  /** In the order in which they are granted. */
+  /** The requests that are not granted yet, in the order in which they will be. */
   readonly waiting: Permit[];
   readonly granted: Set<Permit>;
-  /** Granted permits that have not used their unit of the rate yet. */
+  /** The number of granted permits that have not been counted against the rate limit yet. */
   unstarted: number;
   arrivalAt: Millis;
   account: KeyAccount | null;
 }
 
-/** Messages without the field share one key. */
+/** The hash of a message's key. Messages without the field share one key. */
 export function limitKeyOf({ key }: KeyLimit, { data, user }: FlowMessage): string {
   return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
 }
 
-/** Its run has too little allowance for a step, and gets more only with its next permit. */
+/** Whether the item's run had too little allowance for a step, and must return its permit before it can get more. */
 export function awaitsAllowance({ record }: Item): boolean {
   return record.wanted !== undefined && (record.running || record.allowance !== undefined);
 }
@@ -62,7 +65,9 @@ export class KeyLimits {
   readonly #permits = new Map<string, Permit>();
   readonly #groups = new Map<string, Group>();
   #order = 0;
-  /** The item that `acquire` is asking for, which is still in its queue. */
+  /**
+   * The item for which `acquire` is requesting a permit. It is still in its queue, so an immediate grant must not queue it again.
+   */
   #asking: Item | null = null;
 
   constructor(work: Lifecycle) {
@@ -105,7 +110,7 @@ export class KeyLimits {
     if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#tell(item, { do: 'start' }, now, out);
   }
 
-  /** Whether an operation of a running item fits into its allowance. If so, `reserve` is set aside. */
+  /** Whether the operation `at` of a running item fits into its allowance. If so, `reserve` is reserved. */
   admit(item: Item, at: number, reserve: Spend | undefined): boolean {
     const { record } = item;
     if (record.allowance === undefined) return true;
@@ -138,7 +143,7 @@ export class KeyLimits {
     this.#tell(item, { do: 'release' }, now, out);
   }
 
-  /** `from`: the partition that has sent it, or undefined for this one. */
+  /** Handles a request or a grant. `from` is the partition that sent it, or undefined for this partition. */
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
     if (transfer.do === 'grant') return this.#granted(item, transfer.allowance);
@@ -154,7 +159,7 @@ export class KeyLimits {
     this.grant(group, now, out);
   }
 
-  /** Grants what the group's limits allow now. */
+  /** Grants as many waiting requests of a group as its limits allow now, and sets a timer for the rest. */
   grant(name: string, now: Millis, out: Effects): void {
     const group = this.#groupOf(name);
     const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitOf(name) ?? {};
@@ -163,7 +168,7 @@ export class KeyLimits {
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
-        // Permits that have not started count in full, or they would all start together when the agent has room again.
+        // Permits that have not started count in full, or they would all start together when the agent has free slots again.
         const spare = burstOf(rateLimit) - 1 - group.unstarted;
         const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
@@ -204,7 +209,7 @@ export class KeyLimits {
     else partition!.streams.send(to!, transfer, out);
   }
 
-  /** Forgets what was spent in an earlier window, or under a budget that is gone. Returns when to do so next. */
+  /** Clears the spending of an earlier window, or of a budget that no longer exists. Returns when to do so next. */
   #renew(name: string, now: Millis, out: Effects): Millis {
     const [group, budget] = [this.#groupOf(name), this.#limitOf(name)?.budget];
     if (group.account === null) return Infinity;
@@ -227,7 +232,7 @@ export class KeyLimits {
 
   #granted(key: string, allowance: Amount | undefined): void {
     const item = this.#work.items.get(key);
-    if (item?.record.permit !== 'asked') return; // cancelled meanwhile, and its release is on its way
+    if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#work.items.save(item);
@@ -285,7 +290,9 @@ export class KeyLimits {
   }
 }
 
-/** An attempt that continues after a wait goes first, because the rate limit does not hold it back. */
+/**
+ * The order of waiting requests. An attempt that continues after a wait goes first, because the rate limit does not apply to it.
+ */
 function isBefore(a: Permit, b: Permit): boolean {
   return (Number(a.needsRate) - Number(b.needsRate) || b.priority - a.priority || a.order - b.order) < 0;
 }

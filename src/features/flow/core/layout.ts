@@ -1,4 +1,7 @@
-/** Which partition of a fleet handles which message. It decides where state is stored, so it is part of the stored format. */
+/**
+ * Decides which partition of a clustered fleet handles which message. This also decides where state is stored, so the hashing is
+ * part of the stored format. An agent with a placement runs only in the partitions of nodes that have its labels.
+ */
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { hashKey } from '../../../core/structures/index.ts';
@@ -9,9 +12,9 @@ export const OUTPUT_PARTITION = 0;
 
 export interface Layout {
   readonly count: number;
-  /** The partitions for the ordering keys of agents without a placement. */
+  /** The partitions over which agents without a placement spread their ordering keys. */
   readonly common: readonly number[];
-  /** By agent: the only partitions in which it runs. */
+  /** For each agent with a placement: the only partitions in which it runs. */
   readonly placed: ReadonlyMap<string, readonly number[]>;
 }
 
@@ -19,7 +22,10 @@ type Receiver = Pick<FlowAgent, 'name' | 'order'>;
 
 const hash = new Int32Array(2);
 
-/** The canonical JSON of a message's ordering key. `id` stands in for a missing field of that name. */
+/**
+ * The canonical JSON of a message's ordering key, or undefined if it has none. If the key is the field `id` and the data lacks
+ * it, the message id is used.
+ */
 export function orderingKeyOf(
   { orderingKey: field }: Pick<Contract, 'orderingKey'>,
   data: Json,
@@ -30,32 +36,41 @@ export function orderingKeyOf(
   return key === undefined ? undefined : canonicalJson(key);
 }
 
-/** The partition that keeps the order and the state of this key for the agent. Undefined if the message has no order to keep. */
+/**
+ * The partition that keeps the order and the state of this key for the agent. Returns undefined if the message has no ordering
+ * key.
+ */
 export function ownerOf(layout: Layout, agent: Receiver, orderingKey: string | undefined): number | undefined {
   const key = agent.order === 'all' ? agent.name : orderingKey;
   return key === undefined ? undefined : spread(layout, agent, key);
 }
 
-/** The agent in whose partitions the broker of the shards handles a request, so that it stays in its region. */
+/**
+ * For the broker, the system agent that hands requests to shards: the agent whose placement applies to this request, so that the
+ * request stays in its region. Returns undefined for other agents.
+ */
 export function placedWith({ regions }: FlowAgent, type: string, data: Json): string | undefined {
   const known = regions?.[type];
   return known?.find(([region]) => known.length === 1 || region === labelOf(data, 'region'))?.[1];
 }
 
-/** The field of a request as a label, if it has one. */
+/** A field of a message's data as a string, or undefined if it is missing or not a string, number or boolean. */
 export function labelOf(data: Json, name: string): string | undefined {
   const value = getField(data, name);
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
 }
 
-/** One of the agent's partitions, evenly by `text`. */
+/** Chooses one of the agent's partitions by a hash of `text`. */
 export function spread({ common, placed }: Layout, { name }: Receiver, text: string): number {
   const partitions = placed.get(name) ?? common;
   hashKey([0x7061, 0x7274], text, hash);
   return partitions[(hash[0]! >>> 0) % partitions.length]!;
 }
 
-/** Where the agent handles a message that is now in the partition `here`. It stays there unless it has to move. */
+/**
+ * The partition in which the agent handles a message that is now in the partition `here`. The message stays there unless its
+ * ordering key or the agent's placement requires another.
+ */
 export function destinationOf(
   layout: Layout,
   agent: Receiver,

@@ -1,4 +1,7 @@
-/** The part of the workload that cancellation, recovery, delays and the limits for a key use. */
+/**
+ * The interface of `Workload` (`workload.ts`), which moves the items of a flow actor through their life cycle. An item is one
+ * message at one agent. Cancellation, recovery, delays and per-key limits depend on this interface, which avoids import cycles.
+ */
 import type { Id, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -21,16 +24,20 @@ import type { Waits } from './waits.ts';
 export interface Route {
   /** The agent that emitted it. */
   readonly from?: string | undefined;
-  /** The only agent that gets it: that of a gather's call, or the one that failed on a retried dead letter. */
+  /** The only agent that receives it: the target of a gather, or the agent whose dead letter is being retried. */
   readonly only?: string | undefined;
   readonly resultId?: Id | undefined;
-  /** `ItemRecord.inputKey` */
+  /** The value for `ItemRecord.inputKey`, which identifies duplicates of an input. */
   readonly inputKey?: string | undefined;
-  /** If it is an output of the flow, it needs approval. */
+  /** Whether the message needs approval before it becomes an output of the flow. */
   readonly isHeld?: boolean;
   readonly options?: InputOptions | undefined;
 }
 
+/**
+ * `lines` are the agents' queues, by name. An item's lane is its ordering key: the items of one lane run one after the other.
+ * `Workload` documents the methods.
+ */
 export interface Lifecycle {
   readonly contracts: ReadonlyMap<string, Contract>;
   readonly lines: ReadonlyMap<string, Line>;

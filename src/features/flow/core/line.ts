@@ -1,25 +1,31 @@
 /**
- * The queue of one agent: which item may start now. It keeps the order for each key, the agent's concurrency and rate limit, and its
- * circuit breaker. It is rebuilt from the items, keeps no time and starts nothing.
+ * The queue of one agent, which decides which item (a message at this agent) may start next. It enforces the order within each
+ * lane (ordering key), priorities, the agent's concurrency and rate limit, and its circuit breaker. It holds only the keys of
+ * items, is rebuilt from them on load, and neither sets timers nor starts handlers itself.
  */
 import { PassingMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from './plan.ts';
 import type { Rate } from './rate.ts';
 
-const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000]; // each look is two entries of the ledger, and a halt may last for days
+// The pause before retrying during a halt: each try writes two ledger entries, and a halt may last for days.
+const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
 
-/** What a try says about what the agent calls: nothing, where the agent itself gave up or nobody knows how it ended. */
+/**
+ * How a run ended, for the circuit breaker. `unclear` does not show whether the agent's dependencies are healthy, as when the
+ * handler threw a non-retryable error or the outcome is unknown.
+ */
 export type Ended = 'worked' | 'failed' | 'unclear' | 'halted';
 
 /**
- * The concurrency and rate limits that a partition shares with others. It is the actor's only input that is not a message, and
- * decides only when a handler starts. After a refusal its owner sends the actor a message once it is worth asking again.
+ * The concurrency and rate limits that a partition shares with the other partitions of a cluster. They are the actor's only input
+ * that is not a message, and decide only when a handler starts. After a refusal, the implementation sends the actor a message
+ * once it is worth asking again.
  */
 export interface SharedLimits {
   /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. Higher priorities get slots first. */
   take(agent: FlowAgent, running: number, isResumed: boolean, now: number, priority: number): boolean;
-  /** The actor has started all that it can for now. */
+  /** Called when the actor has started all the handlers that it can for now. */
   settle(agent: FlowAgent, running: number, now: number): void;
 }
 
@@ -27,27 +33,27 @@ export class Line {
   readonly agent: FlowAgent;
   readonly breaker: AgentCircuit;
   rate: Rate | null = null;
-  /** Keys of items, by ordering key: the first of each may start. */
+  /** The keys of the items, by lane. Only the first of each lane may start. */
   readonly #lanes = new PassingMap<string, string[]>();
-  /** By the key of the item; only those that are not 0. */
+  /** The priority of each item whose priority is not 0. */
   readonly #priorities = new Map<string, number>();
   readonly #ready = new KeyQueue(this.#priorities);
-  /** Attempts that continue after a wait. They go first, and the rate limit has counted them already. */
+  /** Attempts that continue after a wait. They go before new attempts, and the rate limit has counted them already. */
   readonly #resumed = new KeyQueue(this.#priorities);
   /** Cancelled items that run their compensations. They go before all others. */
   readonly #cleanups = new KeyQueue(this.#priorities);
-  /** The failed attempts of those in `#ready` that have any. */
+  /** The number of failed attempts of each item in `#ready` that has any. */
   readonly #failures = new Map<string, number>();
   readonly #shared: SharedLimits | undefined;
   readonly #permits = new PassingMap<string, number>();
   #restsUntil = 0;
   #limitedUntil = 0;
-  /** Since the last attempt met a halt: how long until one message asks again. 0 = none did. */
+  /** While a halt blocks the agent: the pause until one message tries again. Otherwise 0. */
   #haltedMs = 0;
   size = 0;
-  /** Items that wait for a timer, a signal, a call or an approval. They do not fill the queue. */
+  /** The number of items that wait for a timer, a signal, a call or an approval. They do not count towards a full queue. */
   suspended = 0;
-  /** Those of them that wait for room in a budget. */
+  /** The number of suspended items that wait for a budget. */
   overBudget = 0;
 
   constructor(agent: FlowAgent, shared?: SharedLimits) {
@@ -60,7 +66,7 @@ export class Line {
     return this.#permits.size;
   }
 
-  /** Whether producers should wait: the queue is full, and it can shrink without them. */
+  /** Whether upstream agents should pause: the queue is full, and it can shrink without them. */
   get isCongested(): boolean {
     return this.size - this.suspended >= this.agent.waitingMax && this.running + this.#ready.size + this.#resumed.size > 0;
   }
@@ -77,18 +83,21 @@ export class Line {
     return this.#lanes.get(lane)?.[0];
   }
 
-  /** The end of a pause after a halt; 0 if there is none. */
+  /** The end of the current pause after a halt, or 0 if there is none. */
   restsUntil(now: number): number {
     return this.#restsUntil > now ? this.#restsUntil : 0;
   }
 
-  /** When to call `begin` again although nothing has happened; 0 if there is no need. */
+  /** When to call `begin` again even if nothing happens, or 0 if there is no need. */
   wakesAt(now: number): number {
     const until = Math.max(this.#limitedUntil, this.#ready.size > 0 ? this.breaker.waitsUntil : 0);
     return this.restsUntil(now) || (until > now ? until : 0);
   }
 
-  /** running: an earlier process started it, and its outcome will come. resting: it waits for `again`, `resume` or `admit`. */
+  /**
+   * Adds an item. A `running` item was started by an earlier process, and its outcome is still to come. A `resting` item does not
+   * start until `requeue`, `resume` or `admit` is called for it.
+   */
   add(key: string, lane: string, state: 'waiting' | 'running' | 'resting', now: number, priority = 0): void {
     this.size += 1;
     if (priority !== 0) this.#priorities.set(key, priority);
@@ -99,13 +108,16 @@ export class Line {
     if (state === 'running') this.#permits.set(key, this.breaker.admit(true, now) ?? NO_PERMIT);
   }
 
-  /** An item that is in no lane yet. */
+  /** Counts or uncounts a delayed item, which is in no lane yet. */
   countDelayed(by: 1 | -1): void {
     this.size += by;
     this.suspended += by;
   }
 
-  /** The item that starts now, or null. `isHeldBack`: only compensations may start. An item that `hasPermit` refuses is withdrawn. */
+  /**
+   * Takes a slot for the next item and returns its key, or null if none may start. With `isHeldBack`, only compensations may
+   * start. An item that `hasPermit` refuses (under per-key limits) is withdrawn.
+   */
   begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
     if (hasPermit !== undefined && !isHeldBack && this.#cleanups.size === 0) this.#withdrawLimited(now, hasPermit);
     const continuing = this.#cleanups.size > 0 || isHeldBack ? this.#cleanups : this.#resumed;
@@ -122,7 +134,7 @@ export class Line {
     return key;
   }
 
-  /** Starts this item if the limits allow, whatever the breaker says. */
+  /** Takes a slot for this item if the limits allow, even if the circuit breaker is open. */
   admit(key: string, now: number, isResumed: boolean): boolean {
     if (!this.#hasSlot(now, isResumed)) return false;
     const permit = this.breaker.isOpen ? NO_PERMIT : this.breaker.admit(true, now)!;
@@ -131,7 +143,7 @@ export class Line {
     return true;
   }
 
-  /** A run is over. After a halt one message goes ahead of the others, ever more seldom while it lasts. */
+  /** Frees the slot of a run. After a halt only one message at a time tries again, with exponential backoff. */
   end(key: string, how: Ended, now: number): void {
     this.breaker.end(this.#permits.get(key)!, how === 'worked' || how === 'failed' ? how === 'worked' : null, now);
     this.#permits.delete(key);
@@ -143,7 +155,7 @@ export class Line {
     }
   }
 
-  /** Another version does the work from now on, and the failures of the one before do not count against it. */
+  /** Call when another version of the handler takes over. The failures of the previous version must not count against it. */
   changeHands(now: number): void {
     this.breaker.reset(now);
   }
@@ -161,7 +173,7 @@ export class Line {
     this.#cleanups.push(key);
   }
 
-  /** Takes an item that is not running out of the items that are about to start. */
+  /** Removes an item that is not running from the items that are ready to start. */
   withdraw(key: string): void {
     this.#ready.delete(key);
     this.#failures.delete(key);
@@ -171,7 +183,7 @@ export class Line {
 
   #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
     for (let checked = ''; (this.#resumed.size > 0 || this.#ready.size > 0) && this.#hasSlot(now, this.#resumed.size > 0);) {
-      // Asking can let another item go first, which has its permit.
+      // Requesting a permit can queue another item, which already has its permit, ahead of this one. So check the head again.
       const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
       if (key === checked) return;
       if (hasPermit(key)) checked = key;
@@ -188,7 +200,7 @@ export class Line {
     return isResumed || now >= this.#limitedUntil;
   }
 
-  /** Gives the permit back if a limit refuses. */
+  /** Applies the shared limits and the rate limit. If one refuses, the circuit breaker's permit is returned. */
   #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
     const isShared = this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
     const waitMs = !isShared || isResumed ? 0 : (this.rate?.take(now) ?? 0);
@@ -198,7 +210,10 @@ export class Line {
     return false;
   }
 
-  /** The newest untried message, which has the least to do with the failures, or else the one that has failed least. */
+  /**
+   * The probe for an open breaker: the newest untried message, which is least related to the failures, or else the one with the
+   * fewest failures.
+   */
   #chooseProbe(hasUntried: boolean): string {
     if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
     let [best, least] = ['', Infinity];
@@ -206,7 +221,7 @@ export class Line {
     return best;
   }
 
-  /** The item is finished: the next one with its ordering key may start. */
+  /** Removes a finished item, so that the next item of its lane may start. */
   remove(lane: string, key?: string): void {
     this.size -= 1;
     if (key !== undefined) this.#priorities.delete(key);
@@ -218,7 +233,10 @@ export class Line {
   }
 }
 
-/** The highest priority first, and within one first in, first out. Without priorities it takes constant time at any length. */
+/**
+ * A queue of item keys: the highest priority first, and FIFO within one priority. Without priorities, `push` and `shift` take
+ * amortized constant time.
+ */
 class KeyQueue {
   readonly #priorities: ReadonlyMap<string, number>;
   #keys: string[] = [];

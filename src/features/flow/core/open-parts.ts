@@ -1,9 +1,10 @@
-/** Describes the open items of one message. */
+/** Answers the flow actor's query for the state of an unfinished message, as `describe` shows it. */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Item, View } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import type { MessageWait } from './waits.ts';
 
+/** The state of one message at one agent that has not finished it. */
 export interface OpenPart {
   readonly agent: string;
   readonly type: string;
@@ -13,7 +14,7 @@ export interface OpenPart {
   readonly view?: View | undefined;
   /** The partition that handles it, if that is another one. */
   readonly remote?: number | undefined;
-  /** A retried dead letter whose handler has not started again. */
+  /** Whether it is a retried dead letter whose handler has not started again. */
   readonly isResuming: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** What a flow that is one partition of a fleet knows of the others, and how it sends messages to them. */
+/**
+ * In a cluster, a fleet's flow is split into partitions, each with its own actor. This file holds what one partition knows of the
+ * others, and forwards messages and outputs to them as transfers (see `streams.ts`).
+ */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { SharedBudgets } from './budgets.ts';
@@ -9,17 +12,18 @@ import { Spans } from './spans.ts';
 import type { FlowMessage } from './speech.ts';
 import { type MessageTransfer, Streams } from './streams.ts';
 
-const BACKLOG_MAX = 4_096; // transfers that are not acknowledged; they are held in memory
+const BACKLOG_MAX = 4_096; // unacknowledged transfers, which are held in memory
 
 export interface PartitionOptions {
   readonly number: number;
   readonly layout: Layout;
-  /** Takes the place of each agent's own concurrency and rate limit. */
+  /** Replaces each agent's local concurrency and rate limit. */
   readonly limits: SharedLimits;
   readonly budgets?: SharedBudgets | undefined;
   /**
-   * How the process that last held it ended. `survived`: it only lost or released the partition. `isolating`: while it ran a suspect
-   * of this partition, which alone can then be blamed. `died`: at any other time.
+   * How the process that last held this partition ended. `survived`: it only lost or released the partition. `isolating`: it died
+   * while running, in isolation, a message of this partition that was suspected of crashing it, so that message is to blame.
+   * `died`: it died at any other time.
    */
   readonly previousHolder: 'survived' | 'died' | 'isolating';
 }
@@ -39,7 +43,7 @@ export class Partition {
     this.#address = address;
   }
 
-  /** Whether other partitions take transfers more slowly than this one makes them. */
+  /** Whether other partitions accept transfers more slowly than this one produces them. */
   get isBacklogged(): boolean {
     return this.streams.size >= BACKLOG_MAX;
   }
@@ -51,19 +55,20 @@ export class Partition {
     out: Effects,
   ): void {
     const { type, correlation, source } = message;
-    // Policies name a sender by the address of their own partition, so that part is left to the destination.
+    // Policies name a sender by the address of the evaluating partition. Replace this partition's address with `.`, which the
+    // destination expands.
     const relative = source.startsWith(this.#address) ? `.${source.slice(this.#address.length)}` : source;
     const root = this.spans.sent(correlation, to);
     this.streams.send(to, { is: 'message', type, message: messageRecord({ ...message, source: relative }), root, ...about }, out);
   }
 
-  /** The message of a `MessageTransfer`. */
+  /** Decodes the message of a `MessageTransfer`, and expands its source. */
   unpack(record: Json): FlowMessage {
     const message = messageFrom(record);
     return message.source.startsWith('.') ? { ...message, source: this.#address + message.source.slice(1) } : message;
   }
 
-  /** False if the output log is in this partition. */
+  /** Sends an output to the partition with the output log. Returns false if that is this partition. */
   forwardOutput(message: FlowMessage, out: Effects): boolean {
     if (this.number === OUTPUT_PARTITION) return false;
     this.streams.send(OUTPUT_PARTITION, { is: 'output', message: messageRecord(message) }, out);

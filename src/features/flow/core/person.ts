@@ -1,6 +1,7 @@
 /**
- * The person on whose behalf a message, a signal or a cancellation is sent. It travels in the envelope's `session`, which is otherwise
- * empty within one host. The `source` must stay the host's own: it is the policy principal, and the scope of idempotency keys.
+ * Encodes the person on whose behalf a message, a signal or a cancellation is sent, for the ledger. The name travels in the
+ * envelope's `session` field, which is otherwise empty within one host. The `source` field must stay the host's own address,
+ * because it is the policy principal and the scope of idempotency keys.
  */
 import type { Envelope } from '../../../core/protocol/index.ts';
 
@@ -10,7 +11,7 @@ export function sessionOf(person: string | undefined): string {
   return person === undefined ? '' : PREFIX + person;
 }
 
-/** Only the host's own process can name one. */
+/** The person named in an envelope. It is only trusted if the envelope comes from the host's own process. */
 export function personOf({ session, source }: Envelope, address: string): string | undefined {
   return source === address && session.startsWith(PREFIX) ? session.slice(PREFIX.length) : undefined;
 }
