@@ -1,6 +1,8 @@
 /**
- * A flow as data: agents by the contracts that they take and say, with their limits. Finds what does not fit together before anything
- * begins. The functions behind the agents are activities; nothing here knows them.
+ * The plan of a flow: its agents as plain data, with their contracts and limits, and the validation of how they are wired
+ * together. The handlers are not part of the plan. They run as activities.
+ *
+ * Throughout, `takes` are input contracts and `says` are output contracts.
  */
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../core/structures/index.ts';
@@ -15,8 +17,9 @@ export const MESH_TYPE = 'skein.intent.mesh.v1';
 /** The system agent that receives the requests for a fleet's shards, and awards each to one of them. It precedes them in the plan. */
 export const BROKER_AGENT = 'skein-shards';
 
+/** The contracts and limits of one agent. `atOnce` is its concurrency. */
 export interface FlowAgent {
-  /** `signal`: a word in lower case. */
+  /** Lower-case letters, digits and hyphens, such as `price-watch`. */
   readonly name: string;
   /** Its inputs and its offers. */
   readonly takes: readonly Contract[];
@@ -29,37 +32,43 @@ export interface FlowAgent {
   readonly perKey?: KeyLimit;
   readonly debounce?: Debounce;
   readonly budget?: Budget;
-  /** Only its steps that reserve wait for a budget, and they take what is left if that is less. */
+  /**
+   * A budget does not pause this agent. Only its steps that reserve wait, and they get what is left if that is less than they ask
+   * for.
+   */
   readonly isMetered?: true;
-  /** What it offers reaches it only through `BROKER_AGENT`, or addressed by name. */
+  /** The agent is a shard: the contracts that it offers reach it only through `BROKER_AGENT`, or when it is addressed by name. */
   readonly isShard?: true;
-  /** Of a shard, for `skein shards`. */
+  /** How `skein shards` describes this shard. */
   readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
-  /** Of `BROKER_AGENT`, by type: the regions in which its requests stay, each with an agent that is placed there. */
+  /**
+   * Only for `BROKER_AGENT`. By contract type: the regions in which its requests must stay, each with an agent that is placed
+   * there.
+   */
   readonly regions?: Readonly<Record<string, readonly (readonly [region: string, agent: string])[]>>;
   /** The most that one message may spend and reserve, in US dollars. */
   readonly maxCostUsd?: number;
   /** In a cluster: the labels of the nodes that may run it. */
   readonly placement?: Readonly<Record<string, string>>;
   /**
-   * key: messages with the same ordering key come one after the other, those without one in any order. all: each message waits for the
-   * one before it. What an agent remembers belongs to the key, or to all.
+   * With `key`, messages with the same ordering key are handled one after the other, and those without one in any order. With
+   * `all`, each message waits for the one before it. The agent accordingly has one state for each key, or one in total.
    */
   readonly order: 'key' | 'all';
-  /** once: nobody tries again what may have happened; it is a dead letter. */
+  /** `once` means at most once: an attempt that may have had an effect is not retried, and its message becomes a dead letter. */
   readonly kind: 'idempotent' | 'once';
   readonly atOnce: number;
   readonly waitingMax: number;
   readonly timeoutMs: number;
   readonly retry: RetryPolicy;
   readonly breaker?: BreakerOptions | false;
-  /** The source of its handler mentions `onAbort`. */
+  /** Set if the source of its handler mentions `onAbort`. */
   readonly compensates?: true;
-  /** What a halt may name to stop it, besides `agent/<name>`. */
+  /** The halt scopes that stop it, besides `agent/<name>`. */
   readonly scopes: readonly string[];
-  /** ms in which 95 of 100 messages are to be done. */
+  /** Its p95 latency target, in milliseconds. */
   readonly slo?: number;
-  /** The edition after the one that works now, on its way to take over. */
+  /** Its canary: a new version of the handler that runs beside the stable one. */
   readonly next?: NextEdition;
 }
 
@@ -97,23 +106,25 @@ export interface BreakerOptions {
 }
 
 export interface NextEdition {
-  /** Changes with its text: one that was rolled back is tried again under another name only. */
+  /**
+   * The version id. It changes with the handler's source, and a version that was rolled back is only tried again under a new id.
+   */
   readonly edition: string;
-  /** Percent of the messages that it begins with. */
+  /** The percentage of the messages that it starts with. */
   readonly share: number;
-  /** Of a million messages so many more may fail because of one step; more than that nobody agrees to. */
+  /** The most additional failures, per million messages, that one increase of the share may cause. */
   readonly costMax: number;
 }
 
 export interface FlowPlan {
   readonly agents: readonly FlowAgent[];
-  /** What comes in from outside. */
+  /** The contracts of the flow's inputs. */
   readonly takes: readonly Contract[];
-  /** What it says to the outside. */
+  /** The contracts of the flow's outputs. */
   readonly says: readonly Contract[];
 }
 
-export const AGENTS_MAX = 64; // a person draws it on one page; each has metrics of its own
+export const AGENTS_MAX = 64; // keeps the graph readable and bounds the number of metrics
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 
 /** Agents that Skein adds to a flow. They are hidden from its status, and budgets do not apply to them. */
@@ -121,7 +132,7 @@ export function isSystemAgent(name: string): boolean {
   return name.startsWith('skein-');
 }
 
-/** By type: the agents that offer it. */
+/** The names of the agents that offer each contract, by type. */
 export function offerersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, readonly string[]> {
   const offerers = new Map<string, string[]>();
   for (const { name, offers = [] } of agents)
@@ -129,7 +140,7 @@ export function offerersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, re
   return offerers;
 }
 
-/** The types that the agent receives without being addressed. */
+/** The contract types that the agent receives without being addressed by name. */
 export function receivedTypes({ takes, offers = [], isShard }: FlowAgent): ReadonlySet<string> {
   const types = new Set(takes.map(({ type }) => type));
   if (isShard === true) for (const { type } of offers) types.delete(type);
@@ -145,7 +156,7 @@ export function findAmbiguity(type: string, offerers: readonly string[] = []): s
 /** An input whose subject is this and the name of an agent goes to that agent alone. */
 export const ADDRESSED_PREFIX = 'to:';
 
-/** Why these agents are no flow, each with its name; empty = they are one. */
+/** Validates the agents and their wiring. Returns a message for each problem. */
 export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
   const problems: string[] = [];
   const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
@@ -164,7 +175,8 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
       problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
-  const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents]; // what comes in is said by the world
+  // The outside world emits the flow's inputs and receives its outputs.
+  const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents];
   const who = (side: 'takes' | 'says', type: string): string =>
     sides.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
   const known = new Map<string, Contract>();
@@ -191,8 +203,8 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
 }
 
 /**
- * For each agent, those that receive what it emits. `cyclic` ones can send messages back to it: waiting for them could deadlock,
- * and what they exchange could go on for ever.
+ * For each agent, the agents that receive what it emits. The `cyclic` ones can send messages back to it, so backpressure from
+ * them could deadlock, and their exchange could go on forever. The others are `downstream`.
  */
 export function consumersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
   const direct = new Map(
@@ -223,5 +235,5 @@ export interface Budget {
   readonly perMs?: number;
 }
 
-/** Stands among the agents where something is measured for all of them. */
+/** The name that stands for the whole flow wherever counts and budgets are kept by agent. */
 export const WHOLE = 'flow';

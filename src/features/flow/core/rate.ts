@@ -1,4 +1,7 @@
-/** The rate limit of one agent. Its record keeps a restart from granting a new burst. */
+/**
+ * The rate limit of one agent of a flow, using the generic cell rate algorithm (GCRA). Its state is stored, so that a restart
+ * does not grant a new burst.
+ */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import { GcraTable } from '../../../core/structures/gcra.ts';
 
@@ -24,7 +27,7 @@ export class Rate {
   readonly #table: GcraTable;
   readonly #origin: Millis;
 
-  /** `stored`: an earlier result of `record`. */
+  /** `stored` is an earlier result of `record`, or undefined. */
   constructor(limit: RateLimit, now: Millis, stored: Json | undefined) {
     const [{ max, perMs }, burst] = [limit, burstOf(limit)];
     const { at, left } = (stored ?? { at: now, left: burst }) as { readonly at: Millis; readonly left: number };
@@ -33,7 +36,7 @@ export class Rate {
     if (left < burst) this.#table.take(0, this.#origin, burst - left);
   }
 
-  /** 0 if an attempt may start; otherwise the time to wait, in milliseconds. */
+  /** Returns 0 and counts the attempt if it may start. Otherwise returns the time to wait, in milliseconds. */
   take(now: Millis): number {
     return this.#table.take(0, Math.max(now, this.#origin));
   }

@@ -1,4 +1,10 @@
-/** Dead letters, and how an item that ended unfinished continues: when its dead letter is retried, or its caller calls it again. */
+/**
+ * Turns the failed items of a flow actor into dead letters, and continues an item from its stored steps when its dead letter is
+ * retried or its caller repeats the call. `retained.ts` stores what is needed for that.
+ *
+ * An item is one message at one agent. The owner of an item is the item that called it, and `letter` is the id of a dead letter.
+ * The broker is the system agent that hands a request to one of several shards.
+ */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { type ColdEffects, type Context, type Diagnosis, packTrace, sampledIds } from '../../../core/ports/index.ts';
 import { makeEnvelope, type Refusal } from '../../../core/protocol/index.ts';
@@ -16,14 +22,16 @@ import { userOf, userSession } from './users.ts';
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
   readonly #work: Lifecycle;
-  /** Callers that will make no call again, with the other partitions of their callees. */
+  /** The callers that will not repeat any call, each with the other partitions that have its callees. `flush` processes them. */
   readonly #released: (readonly [owner: string, partitions: readonly number[]])[] = [];
 
   constructor(work: Lifecycle) {
     this.#work = work;
   }
 
-  /** Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back instead. */
+  /**
+   * Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back to the broker instead.
+   */
   giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
     const work = this.#work;
     const { record, message } = item;
@@ -33,7 +41,8 @@ export class Recovery {
       work.items.save(item);
       return work.readMessage(item, out);
     }
-    // A dead letter could be retried beside the shard that takes over. If none does, the request's own dead letter continues this one.
+    // A request that is handed back gets no dead letter, which could be retried while another shard does the same work. If no
+    // shard takes over, the broker's item becomes a dead letter, and its retry continues this item.
     const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
     const isHandedBack = mayReassign && isAwaited && this.ownerOf(item)?.startsWith(`${BROKER_AGENT}/`) === true;
     const letter = isHandedBack ? undefined : this.bury(record.agent, message, refusal, item, context, out);
@@ -58,8 +67,8 @@ export class Recovery {
   }
 
   /**
-   * Ends a call that was not allowed to start, without a dead letter: its caller decides what that means, and becomes one itself if it
-   * does not catch the error. False for any other item.
+   * Fails a call that was not allowed to start, without a dead letter. The caller gets the error, and becomes a dead letter
+   * itself if it does not catch it. Returns false, and does nothing, if the item is not such a call.
    */
   decline(item: Item, refusal: Refusal, context: Context, out: ColdEffects): boolean {
     const { agent, type, caller, origin, owner, log } = item.record;
@@ -69,7 +78,10 @@ export class Recovery {
     return true;
   }
 
-  /** The dead letter is for this agent alone: others may have finished the same message long ago. Returns its id. */
+  /**
+   * Stores a dead letter and returns its id. It is addressed to this agent alone, because other agents may have finished the same
+   * message long ago.
+   */
   bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
     const work = this.#work;
     const { type, data, source, time, correlation, approvals } = message;
@@ -112,12 +124,18 @@ export class Recovery {
     this.retained.put(key, { ...kept, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
   }
 
-  /** A callee whose dead letter was retried by itself keeps its result for its caller, which may be retried later. */
+  /**
+   * Call when an item finishes. A callee whose dead letter was retried on its own keeps its result for its caller, which may be
+   * retried later.
+   */
   finished(item: Item, ending: Ending, out: ColdEffects): void {
     if (item.record.remote === undefined && this.retained.get(item.key) !== undefined) this.retain(item, { ending }, out);
   }
 
-  /** A retried dead letter. `message` has the letter's id. `from` is the step to start from, or empty for the start. */
+  /**
+   * Continues a retried dead letter. `message` has the id of the dead letter. `from` is the step to start from, an empty string
+   * for the top, or undefined for the failed step.
+   */
   retry(
     agent: string,
     message: FlowMessage,
@@ -128,7 +146,7 @@ export class Recovery {
   ): void {
     const work = this.#work;
     const key = this.retained.keyOfLetter(message.id);
-    // Its steps were not kept, so it starts again as a new message.
+    // Nothing was retained for this dead letter, so it starts as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
     const { letter: _, progress, message: original, isMismatch, ...rest } = this.retained.get(key)!;
     const item = work.enqueueNew(agent, { ...message, ...original, id: messageIdIn(key) }, context.now, out, progress?.priority);
@@ -139,7 +157,7 @@ export class Recovery {
     this.retained.put(key, rest.owner === undefined ? null : rest, out);
   }
 
-  /** For a callee that is about to be queued here. Returns its result if it has finished before. */
+  /** Restores what is retained for a callee that is about to be queued here. Returns its result if it has already finished. */
   adopt(callee: Item, context: Context, out: ColdEffects): Ending | undefined {
     const retained = this.retained.get(callee.key);
     if (retained === undefined) return undefined;
@@ -157,7 +175,7 @@ export class Recovery {
     Object.assign(item.record, { restart: salt, named: true, spends: undefined, restartsOnMismatch: undefined });
   }
 
-  /** The item will make none of its calls again. */
+  /** Declares that the item will not repeat any of its calls, so that what is retained of its callees can be deleted. */
   release({ key, record }: Item): void {
     if (record.leftIn === undefined) return;
     this.releaseOwner(key, record.leftIn);
@@ -168,7 +186,7 @@ export class Recovery {
     this.#released.push([owner, partitions]);
   }
 
-  /** A dead letter was dropped or evicted. */
+  /** Call when a dead letter was dropped or evicted. */
   discardLetter(letter: string, now: Millis, out: ColdEffects): void {
     const key = this.retained.keyOfLetter(letter);
     if (key === undefined) return;
@@ -178,7 +196,7 @@ export class Recovery {
     for (const id of [messageIdIn(key), rest.correlation]) this.#work.waits.expire(id, now, out);
   }
 
-  /** Call after each input, when the callees of the released callers have been cancelled. */
+  /** Deletes what is retained for the released callers. Call it after each input, once their callees have been cancelled. */
   flush(now: Millis, out: ColdEffects): void {
     if (this.#released.length === 0) return;
     for (const [owner, partitions] of this.#released) {
@@ -196,7 +214,7 @@ export class Recovery {
     this.#released.length = 0;
   }
 
-  /** Deletes what is kept of an item, with its steps. */
+  /** Deletes what is retained of an item, including its step log. */
   discard(key: string, now: Millis, out: ColdEffects): void {
     const { log, leftIn, view } = this.retained.get(key)?.progress ?? {};
     this.#work.archive.expireView(key, view, now, out);

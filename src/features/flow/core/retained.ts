@@ -1,6 +1,7 @@
 /**
- * What is kept of items that ended unfinished, so that they can continue: a dead letter until it is retried or dropped, and a callee
- * for as long as its caller may make the call again. The step log stays where it was.
+ * What a flow actor retains of items (messages at an agent) that ended unfinished, so that they can continue. A dead letter is
+ * retained until it is retried or dropped, and a callee for as long as its caller may repeat the call. The step log stays in its
+ * own table.
  */
 import type { Id, Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -8,9 +9,10 @@ import type { ItemRecord } from './items.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending } from './steps.ts';
 
-/** Its keys are those of the items. */
+/** Has a `Retained` record under the key of each such item. */
 export const RETAINED_TABLE = 'retained';
 
+/** The fields of `ItemRecord` that an item needs in order to continue. */
 const PROGRESS = [
   'log',
   'now',
@@ -37,7 +39,10 @@ export interface Retained {
   /** The fields of its message that the dead letter does not have. */
   readonly message?: Pick<FlowMessage, 'causation' | 'user'>;
   readonly isMismatch?: true;
-  /** A callee that has finished while its caller was not waiting. Without this and `progress`, it is open again. */
+  /**
+   * The result of a callee that finished while its caller was not waiting. A record with neither this nor `progress` belongs to
+   * an item that is open again.
+   */
   readonly ending?: Ending;
 }
 
@@ -47,7 +52,7 @@ export function progressOf(record: ItemRecord): NonNullable<Retained['progress']
 
 export class RetainedItems {
   readonly #byKey = new Map<string, Retained>();
-  /** The keys under each letter, owner, and id that a dead letter receives signals by. */
+  /** Item keys by `letter <dead letter id>`, `owner <caller key>`, and `id <id under which a dead letter receives signals>`. */
   readonly #index = new Map<string, Set<string>>();
 
   load(key: string, value: Json): void {
@@ -71,7 +76,7 @@ export class RetainedItems {
     return this.#index.size > 0 && this.#index.has(`id ${id}`);
   }
 
-  /** Null deletes the record, but not the step log. */
+  /** Stores a record. Null deletes the record, but not the step log. */
   put(key: string, retained: Retained | null, out: Effects): void {
     for (const name of namesOf(key, this.#byKey.get(key))) {
       const keys = this.#index.get(name);

@@ -1,4 +1,11 @@
-/** The runs of handlers: when one starts, what it may request while it runs, and what its outcome does to its item. */
+/**
+ * The runs of handlers, as the flow actor sees them: when a run starts, how its requests are handled, and what its outcome does
+ * to its item. An item is one message at one agent, and a run is one activity that calls the handler for it. An attempt spans
+ * several runs if the handler is suspended in between.
+ *
+ * `lines` are the agents' queues. A suspect is an item that was running when the process crashed (see `suspects.ts`). A gather is
+ * a handler's request to many agents, which runs as a call of `MESH_AGENT`.
+ */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import {
   type Activity,
@@ -31,13 +38,15 @@ import { inheritedBy, type Workload } from './workload.ts';
 import { userOf, userSession, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
 
-/** What speaks against whoever was called; a halt or a policy does not. */
+/** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
 const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
 const TRIES_LISTED = 1_000;
 const AUDITED_TYPES_MAX = 256;
 const BREAKER_ERROR_CHARS_MAX = 500;
-/** Only causes another input. */
+/**
+ * A timer whose only purpose is to give the actor another input, after which waiting operations are checked against the budgets.
+ */
 const BUDGET_CHECK_TIMER = '#budget-check';
 
 export class Runs {
@@ -46,19 +55,19 @@ export class Runs {
   readonly states: States = new States();
   /** By agent: the breakers that are open. */
   readonly breakers: Map<string, BreakerStatus> = new Map();
-  /** The flow is closing: nothing starts. */
+  /** Set when the flow is closing, so that no more handlers start. */
   isStopped = false;
   /** Counts the gated messages that were emitted. Each is in no queue until the host's next turn. */
   gatedSent = 0;
   readonly #work: Workload;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
   readonly #inherited = new Set<Item>();
-  /** How the earlier process ended. `alone`: it crashed while one handler was running. */
+  /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
   #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
   /** Running at-most-once handlers that have made a call. They keep their slot, so backpressure could starve their callees. */
   readonly #blocking = new Set<Item>();
 
-  /** Items whose last run was held by a halt. They are tried again while it lasts, and only the first time is an event. */
+  /** Items whose last run was blocked by a halt. They are tried again while it lasts, but only the first time causes an event. */
   readonly #paused = new WeakSet<Item>();
 
   constructor(work: Workload) {
@@ -90,7 +99,7 @@ export class Runs {
     return count;
   }
 
-  /** Starts everything that may start. */
+  /** Starts every handler that may start now. */
   startAll(context: Context, out: ColdEffects): void {
     if (this.isStopped) return;
     const { now } = context;
@@ -110,7 +119,9 @@ export class Runs {
     if (this.budgets.hasChanged) out.timer(BUDGET_CHECK_TIMER, now);
   }
 
-  /** Starts an item that has its slot. If its message is not in memory, this is called again once it is. */
+  /**
+   * Starts an item that has its concurrency slot. If its message is not in memory, this reads it and is called again afterwards.
+   */
   start(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
@@ -153,7 +164,8 @@ export class Runs {
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
     const caller = line.agent.isShard === true ? work.recovery.ownerOf(item) : undefined;
-    if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`; // a chosen id can recur
+    // The time is needed because a chosen id can be reused.
+    if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`;
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
@@ -191,7 +203,8 @@ export class Runs {
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
     if (!item.record.running || item.record.run !== report.run || this.#inherited.has(item)) return;
-    // A step that succeeds after the cancellation may need its compensation.
+    // A cancelled run may still record its progress, because a step that succeeds after the cancellation may need its
+    // compensation.
     const isWanted = (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
     if (isStopping(item) && !isWanted) return;
     item.record.trace = report.trace ?? item.record.trace;
@@ -200,7 +213,7 @@ export class Runs {
       case 'trace':
         return;
       case 'note':
-        return work.items.save(item); // an input is journaled only with a commit
+        return work.items.save(item); // force a commit, because an input is journaled only with one
       case 'store': {
         const { value, error } = report;
         this.#release(item, report.at, out);
@@ -268,7 +281,7 @@ export class Runs {
     this.budgets.release(key, undefined, out);
     this.#ended(item, outcome, context, out);
     this.reserveForCalls(item, out);
-    // A suspect starts again outside its queue, so it keeps its permit.
+    // A suspect is restarted without passing through its queue, so it keeps its per-key permit.
     if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
     if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
@@ -279,7 +292,10 @@ export class Runs {
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
   }
 
-  /** Reservations end with a run and with the process, but the members of a mesh spend while the handler waits. */
+  /**
+   * Restores the budget reservations of the item's open calls. Reservations end with a run and with the process, but the members
+   * of a mesh keep spending while the handler is suspended.
+   */
   reserveForCalls(item: Item, out: Effects): void {
     for (const { record } of this.#work.calls.openCallees(item.key)) {
       const { at, reserve } = record.caller!;
@@ -289,7 +305,9 @@ export class Runs {
     }
   }
 
-  /** Which limit of the item has nothing left, or less than `wanted`. Null if none. */
+  /**
+   * Describes the first spending limit of the item that has nothing left, or less than `wanted`. Returns null if there is none.
+   */
   findShortage(key: string, wanted: Spend, now: Millis): string | null {
     const agent = key.slice(0, key.indexOf('/'));
     const who = this.budgets.findShort(agent, wanted, now);
@@ -301,7 +319,10 @@ export class Runs {
     return covers(left, amountOf(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
   }
 
-  /** Whether the item keeps its key's allowance while it waits. A gather that asks the item's own agent needs that permit. */
+  /**
+   * Whether the item keeps its per-key permit and allowance while it waits for mesh members that spend from it. It does not for a
+   * gather that asks the item's own agent, which needs that permit.
+   */
   #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
     const isPaid = ({ record }: Item): boolean =>
       record.agent === MESH_AGENT && !this.#work.offers(agent, record.caller!.name!.replace('gather ', ''));
@@ -327,8 +348,9 @@ export class Runs {
     }
     const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
     record.trace = value?.trace ?? record.trace;
-    const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused'; // only a refused run has surely not begun
-    // A run that outlived a reload of the actor counts only if it needs nothing that was kept in memory.
+    // An at-most-once handler may have run, unless the host refused to start it.
+    const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused';
+    // The outcome of a run that outlived a reload of the actor is only usable if it needs nothing that was kept in memory.
     const isWhole = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
     if (value !== null && ('interrupted' in value || (wasInherited && !isWhole))) {
       if (!isSpent || 'interrupted' in value) return this.#interrupted(item, context, out);
@@ -371,7 +393,8 @@ export class Runs {
           return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
         }
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
-        // A gated message must not go ahead by itself after more than a freeze: a person decides whether it still applies.
+        // A gated message resumes by itself only after a freeze. After any stronger halt it becomes a dead letter, so that a
+        // person decides whether it still applies.
         const mayWait =
           (outcome.status === 'refused' && outcome.isFrozen === true) || work.contracts.get(record.type)!.risk !== 'gated';
         const waits = !isSpent && refusal.reason === 'halted' && mayWait;
@@ -384,7 +407,10 @@ export class Runs {
     }
   }
 
-  /** Fails an operation that does not fit under `maxCostUsd`: unlike a budget, that never renews. Compensations always run. */
+  /**
+   * Fails an operation that does not fit under `maxCostUsd`, which never renews, unlike a budget. Compensations always run.
+   * Returns whether the operation was failed.
+   */
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#work.lineOf(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
@@ -424,7 +450,7 @@ export class Runs {
     work.cancellation.end(item, { value: steps.length > 0 }, context, out);
   }
 
-  /** A retried dead letter still does not match its handler. */
+  /** Restarts a retried dead letter from the top, because its step log still does not match its handler. */
   #restart(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     item.record.failure = undefined;
@@ -439,7 +465,7 @@ export class Runs {
     const { agent } = record;
     this.#changeState(item, report.state, report.parts, out);
     for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
-    // It has made progress, so other handlers need not wait until its long step has ended.
+    // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#work.suspects.remove(item);
     this.#spend(agent, item, report.spend, now, out);
@@ -465,7 +491,9 @@ export class Runs {
     this.#work.items.save(item);
   }
 
-  /** Returns whether the other handlers have to wait for a suspect. */
+  /**
+   * Starts the next suspect, if it may start. Returns whether all other handlers have to wait, because a suspect must run alone.
+   */
   #startSuspect(context: Context, out: ColdEffects): boolean {
     const work = this.#work;
     const { now } = context;
@@ -473,7 +501,8 @@ export class Runs {
       (one) => work.lineOf(one).restsUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
     );
     if (item === null) return work.suspects.isRunningAlone;
-    // A gather waits for other handlers, so it neither runs alone nor holds up one that does.
+    // A suspect that must run alone waits until the other runs have ended. Gathers are exempt, because they wait for other
+    // handlers.
     if (needsIsolation(item) && this.count > (work.lines.get(MESH_AGENT)?.running ?? 0)) return true;
     if (work.lineOf(item).admit(item.key, now, false)) {
       work.suspects.started(item);
@@ -482,7 +511,7 @@ export class Runs {
     return work.suspects.isRunningAlone;
   }
 
-  /** Backpressure: an agent starts nothing while the queue of an agent after it is full. */
+  /** Backpressure: an agent starts nothing while the queue of a downstream agent is full. */
   #isHeldBack({ agent }: Line): boolean {
     const { consumers, lines, partition } = this.#work;
     if (this.#blocking.size > 0) return false;
@@ -492,7 +521,7 @@ export class Runs {
       .downstream.some((name) => lines.get(name)!.isCongested || partition?.streams.isCongested(name) === true);
   }
 
-  /** The stable version takes over from a canary, whose steps it need not match. */
+  /** Discards the item's steps when the stable version takes over from a canary, because its handler need not match them. */
   #startOver(item: Item, context: Context, out: ColdEffects): void {
     this.#work.dropOperations(item, context, out);
     this.#work.recovery.release(item);
@@ -541,7 +570,10 @@ export class Runs {
     return `${agent.name} set its state for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
   }
 
-  /** The completion of the input, the new state and everything that was emitted go into one transaction. */
+  /**
+   * Completes an item. The completion, the new state and everything that was emitted go into one transaction. In the ledger
+   * entry, `took` is the input's type and `said` the emitted types.
+   */
   #done(item: Item, emitted: readonly Emitted[], done: Said, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
@@ -568,7 +600,8 @@ export class Runs {
     const source = work.sourceOf(agent);
     for (const { type, data, held } of emitted) {
       const contract = work.contracts.get(type)!;
-      // It passes the host's gate, which allows it, trims it or makes it a dead letter, and comes back.
+      // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
+      // comes back to this actor.
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
         const { user } = withUser({ data, correlation, ...userOf(item.record) }, contract);
@@ -641,12 +674,12 @@ export class Runs {
   }
 }
 
-/** Cancelled, and its run is not yet the one that compensates. */
+/** Whether the item is cancelled, and has not begun to compensate. */
 function isStopping({ record }: Item): boolean {
   return record.cancelled === true && record.compensating === undefined;
 }
 
-/** Keeps the details of the first and the latest attempts. */
+/** Adds a failed attempt to the item's record. Only the first and the latest attempts keep their details. */
 function listFailure({ record }: Item, failure: Tried): void {
   const tries = [...record.tries, failure];
   const aged = tries.length - 1 - TRIES_DETAILED;

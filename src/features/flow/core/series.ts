@@ -1,6 +1,7 @@
 /**
- * The time series of each agent. Its counts and its spending are durable totals already, so the first activity in an interval only
- * stores those totals, and a reader subtracts one sample from the next. Each range is a ring of records, so storage is bounded.
+ * Records the time series of each agent of a flow: completions, failures, spending and latency. Counts and spending are already
+ * durable totals, so the first activity in an interval only stores a sample of those totals, and a reader subtracts one sample
+ * from the next. Each time range is a ring buffer of records, so storage is bounded.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -9,14 +10,14 @@ import { type Amount, ZERO } from './budgets.ts';
 import { isSystemAgent, WHOLE } from './plan.ts';
 import type { Counters } from './status.ts';
 
-/** Cold. `<range>/<agent>/<slot>`: a `Sample`. */
+/** Has a `Sample` under `<range>/<agent>/<slot>`. Its records stay on disk. */
 export const SAMPLE_TABLE = 'sample';
-/** `<agent>`: its `SeriesHead`. `<agent>/recent`: the `Histogram` of the latencies since then. */
+/** Has a `SeriesHead` under `<agent>`, and the `Histogram` of the latencies since that sample under `<agent>/recent`. */
 export const SERIES_TABLE = 'series';
 
 const MINUTE = 60_000;
-const EAGER_SAVES = 8; // latencies of a minute that are stored one by one
-const SAVE_EVERY = 64; // at most this many later ones are lost by a restart
+const EAGER_SAVES = 8; // the first latencies of a minute are stored one by one
+const SAVE_EVERY = 64; // later latencies are stored in batches, so a restart loses at most this many
 
 export type SeriesRange = '1h' | '24h' | '7d' | '30d';
 
@@ -41,11 +42,11 @@ export interface Sample extends Amount {
 }
 
 export interface SeriesHead extends Pick<Sample, 'at' | 'latency'> {
-  /** The time of the first sample, if the agent has worked before under a release that took none. */
+  /** The time of the first sample, if the agent already had counts from a release of Skein that took no samples. */
   readonly since?: Millis;
 }
 
-/** Its quantiles are within 6.25 %. */
+/** A latency histogram whose quantiles are accurate to 6.25 %. */
 export function latencySketch(entries: Histogram = []): QuantileSketch {
   const sketch = new QuantileSketch(3, 40);
   for (const [bucket, count] of entries) sketch.take(bucket, count);
@@ -69,7 +70,7 @@ export class Series {
     else this.#recent.set(agent!, latencySketch(value as unknown as Histogram));
   }
 
-  /** Call before one of the agent's totals changes. */
+  /** Stores a sample if a new interval has begun. Call it before one of the agent's totals changes. */
   advance(agent: string, now: Millis, out: Effects): void {
     const before = this.#heads.get(agent);
     const isNew = (ms: number): boolean => before === undefined || Math.floor(now / ms) > Math.floor(before.at / ms);
@@ -87,7 +88,7 @@ export class Series {
     out.put(SERIES_TABLE, `${agent}/recent`, []);
   }
 
-  /** Call before the completion is counted. */
+  /** Records the latency of a message. Call it before the completion is counted. */
   completed(agent: string, latencyMs: Millis, now: Millis, out: Effects): void {
     this.advance(agent, now, out);
     const recent = this.#recent.get(agent);

@@ -1,8 +1,11 @@
 /**
- * Follows the work of one input over the partitions, so that signals and cancellation reach all of it. The partitions that have some
- * of it form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980): the first message makes
- * its source the parent, and every message is answered by a `release`, the first one last. The root keeps the signals, and a partition
- * in which a handler waits asks it for one.
+ * Tracks the work that one input causes across the partitions of a cluster, so that signals and cancellation reach all of it. A
+ * span is one partition's record of that work. It is unrelated to tracing.
+ *
+ * The partitions with a span form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980).
+ * The first message that a partition receives makes the sender its parent. Every message is answered by a `release`, the first
+ * one only when the partition's work has ended. The root keeps the signals, and a partition in which a handler waits requests one
+ * with a `want`.
  */
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -15,12 +18,12 @@ export const SPAN_TIMER = '#span ';
 
 interface Span {
   readonly root: number;
-  /** Null at the root. */
+  /** The parent partition, or null at the root. */
   readonly parent: number | null;
-  /** By partition: the messages that it has not released. */
+  /** By partition: the number of messages sent to it that it has not released. */
   readonly sent: Record<string, number>;
   cancelled?: true;
-  /** A partition with a dead letter of this input. It gets the signals that are left when the span ends. */
+  /** A partition that has a dead letter of this input. It receives the unused signals when the span ends. */
   heir?: number;
 }
 
@@ -35,7 +38,7 @@ export class Spans implements RemoteWaits {
   readonly #streams: Streams;
   readonly #spans = new PassingMap<string, Span>();
   readonly #wants = new Map<string, Want[]>();
-  /** Spans that must not end before their timer. */
+  /** The spans that must not end before their timer fires. */
   readonly #lingering = new Set<string>();
   readonly #changed = new Set<string>();
   readonly #touched = new Set<string>();
@@ -64,7 +67,7 @@ export class Spans implements RemoteWaits {
     return this.#spans.get(id)?.cancelled === true;
   }
 
-  /** Whether another partition keeps the signals. */
+  /** Whether this partition is not the root, so that another partition keeps the signals. */
   isBranch(id: string): boolean {
     return (this.#spans.get(id)?.parent ?? null) !== null;
   }
@@ -104,7 +107,7 @@ export class Spans implements RemoteWaits {
     if (root !== this.#self) this.#streams.send(root, { is: 'want', id, name }, out);
   }
 
-  /** At the root, which has no such signal yet. */
+  /** At the root: records that a handler in the partition `from` waits for a signal that has not arrived yet. */
   wanted(id: Id, from: number, name: string, out: Effects): void {
     if (!this.#spans.has(id) || this.#wants.get(id)?.some((one) => one.from === from && one.name === name) === true) return;
     const want = { id, from, name };
@@ -126,7 +129,9 @@ export class Spans implements RemoteWaits {
     return true;
   }
 
-  /** Keeps the span while a gated message of it may be passing the gate, where it is in no queue. */
+  /**
+   * Keeps the span open for a moment. A gated message of the input may be passing the policy gate, and is in no queue meanwhile.
+   */
   linger(id: string, now: Millis, out: Effects): void {
     if (!this.#spans.has(id)) return;
     this.#lingering.add(id);
@@ -139,12 +144,15 @@ export class Spans implements RemoteWaits {
     this.touch(id);
   }
 
-  /** An item of this correlation has ended. */
+  /** Call when an item of this input has ended, so that `flush` checks whether its span has ended too. */
   touch(id: string): void {
     if (this.#spans.has(id)) this.#touched.add(id);
   }
 
-  /** Writes the spans that have changed, and ends those without work. Returns the ids of these, with their heirs at the root. */
+  /**
+   * Writes the spans that have changed, and ends those without work. Returns the id of each ended span and, at the root, its heir
+   * if that is another partition.
+   */
   flush(hasItems: (id: string) => boolean, hasLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];
     for (const id of this.#touched) {

@@ -1,4 +1,7 @@
-/** The input and the outcome of one run of a handler. */
+/**
+ * The types that a flow actor and a handler's activity exchange for one run of the handler: the message, the activity's payload,
+ * and its possible outcomes.
+ */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { ApprovalState } from './approval-decision.ts';
@@ -31,21 +34,21 @@ export interface FlowMessage extends TraceContext {
 export interface AgentPayload {
   readonly message: FlowMessage;
   readonly now: Millis;
-  /** From 1. */
+  /** The number of the attempt, starting at 1. */
   readonly attempt: number;
-  /** The canary version that is to run. Absent: the stable one. */
+  /** The canary version that is to run. Absent for the stable version. */
   readonly edition?: string;
-  /** Counts the runs for this message. Absent in an activity that record version 1 started. */
+  /** The number of this run for the message, starting at 1. Absent in an activity that record version 1 started. */
   readonly run?: number;
   /** Replaces the idempotency key of a request that may go to several shards in turn. */
   readonly requestKey?: string;
-  /** There is a step log to read. */
+  /** Set if the message has a step log to read. */
   readonly hasSteps?: true;
-  /** The owner of the state to read. Absent: there is none. */
+  /** The owner (`<agent>/<ordering key>`) of the state to read. Absent if there is no state. */
   readonly stateOf?: string;
   /** Where to read the state if `stateOf` has none. */
   readonly formerStateOf?: string;
-  /** These are copied from `ItemRecord`. */
+  /** This field and the next four are copied from `ItemRecord`, which documents them. */
   readonly named?: true;
   readonly restart?: string;
   readonly repeat?: string;
@@ -53,14 +56,17 @@ export interface AgentPayload {
   readonly attributes?: Attributes;
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
-  /** The handler's return value is kept. */
+  /** Set if the handler's return value is to be kept. */
   readonly hasResult?: true;
-  /** In a partition: it may have killed the process, so no suspect of another partition may run beside it. */
+  /**
+   * In a cluster: set if this message may have crashed the process, so that no such message of another partition may run beside
+   * it.
+   */
   readonly isSuspect?: true;
   readonly approval?: ApprovalState;
   /** For a message without a trace context: `ItemRecord.trace`, so that all its runs are in one trace. */
   readonly trace?: string;
-  /** For a run without a host: the state as a value. The outcome then has `memory` instead of `state`. */
+  /** For a run without a host: the state as a value. The outcome then returns the new state in `memory` instead of `state`. */
   readonly memory?: Json;
   /** For a run without a host: the stored state and step log. */
   readonly stateParts?: readonly StatePart[];
@@ -70,21 +76,24 @@ export interface AgentPayload {
 export interface Emitted {
   readonly type: string;
   readonly data: Json;
-  /** An output of the flow that needs approval. */
+  /** Set for an output of the flow that needs approval. */
   readonly held?: true;
 }
 
-/** The outcome of a handler that has returned. */
+/** The outcome of a handler that has returned. `said` are the messages that it emitted. */
 export interface Said {
   readonly said: readonly Emitted[];
-  /** The messages that come before those of `said`, and were staged. A replay compares their digest. */
+  /**
+   * Emitted messages that precede those in `said`, and were sent to the actor in advance because of their size. A replay compares
+   * their digest.
+   */
   readonly staged?: { readonly count: number; readonly digest: string };
   readonly state?: StateChange;
   /** The number of parts of the state that the handler started with. */
   readonly stateParts?: number;
-  /** Those parts were read from `AgentPayload.formerStateOf`. */
+  /** Set if those parts were read from `AgentPayload.formerStateOf`. */
   readonly isFormerState?: true;
-  /** See `AgentPayload.memory`. */
+  /** The new state of a run without a host. See `AgentPayload.memory`. */
   readonly memory?: Json;
   readonly result?: Json;
   /** For the ledger: the names of the steps, and the results of those that asked for it. */
@@ -106,10 +115,10 @@ export interface Interrupted {
   readonly interrupted: true;
 }
 
-/** `trace` becomes `ItemRecord.trace`. */
+/** The outcome of a run. Its `trace` context is stored as `ItemRecord.trace`. */
 export type RunOutcome = (Said | Suspended | Interrupted) & { readonly trace?: string };
 
-/** Why an agent may not emit this type; null if it may. */
+/** Why an agent may not emit this type, or null if it may. */
 export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {
   if (says.some((one) => one.type === type)) return null;
   return `${name} emitted ${type}, which is not in its outputs (${says.map((one) => one.type).join(', ') || 'none'})`;

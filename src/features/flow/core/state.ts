@@ -1,22 +1,25 @@
 /**
- * The state of each agent and ordering key, as cold records: a snapshot followed by patches, so that a state that grows is not
- * written again with every message. The handler's side reads and computes them; the actor only stores them.
+ * Stores the state of each agent and ordering key in the flow actor. A state is a list of parts on disk: a snapshot followed by
+ * patches, so that a growing state is not rewritten with every message. The handler's side (`state-text.ts`) reads and computes
+ * the parts, and the actor only stores them.
+ *
+ * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as canonical JSON.
  */
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 
 export const STATE_TABLE = 'state';
-/** The agents that have ever stored state. The others save a read for each message. */
+/** The table of the agents that have ever stored state. Other agents skip the read for each message. */
 export const STATEFUL_TABLE = 'stateful';
 
-/** The most parts of one state. All are read for each message. */
+/** The maximum number of parts of one state. All of them are read for each message. */
 export const PARTS_MAX = 64;
 
 export type StatePart =
   /** A snapshot that was migrated from record version 1. */
   | { readonly value: Json }
   | {
-      /** JSON text, or what a patch adds to it, as a stored payload. */
+      /** The JSON text of a snapshot, or the text that a patch inserts, as a stored payload. */
       readonly text: Json;
       /** A patch keeps this many characters from the start and from the end of the text before it. */
       readonly head?: number;
@@ -33,13 +36,16 @@ export interface StateChange {
 
 const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
 
-/** The owner of the state of an agent and a lane. Record version 2 stored that of a long lane under `former`. */
+/**
+ * The owner of the state of an agent and a lane. A long lane is hashed. Record version 2 did not do that, and stored such a state
+ * under `former`.
+ */
 export function stateOwner(agent: string, lane: string): { readonly owner: string; readonly former?: string } {
   const plain = `${agent}/${lane}`;
   return lane.length <= LANE_CHARS_MAX ? { owner: plain } : { owner: `${agent}/#${sha256Hex(lane)}`, former: plain };
 }
 
-/** `owner` is `<agent>/<lane>`. A lane is canonical JSON, so it has no line break. */
+/** The common prefix of the keys of a state's parts. Canonical JSON has no line break, so one can end the owner. */
 export function statePrefix(owner: string): string {
   return `${owner}\n`;
 }
@@ -70,7 +76,7 @@ export class States {
     for (let index = 0; index < count; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
   }
 
-  /** `count`: the number of parts that are stored now. */
+  /** Applies a change to a state that currently has `count` parts. */
   change(owner: string, { index, part }: StateChange, count: number, out: Effects): void {
     out.put(STATE_TABLE, stateKey(owner, index), part ?? null);
     for (let stale = index + 1; stale < count; stale++) out.put(STATE_TABLE, stateKey(owner, stale), null);

@@ -1,6 +1,6 @@
 /**
- * How a flow does, in numbers: the same from the room that works and from the records that it left, so that anybody can look at it while its
- * program runs and after it. Counts messages and times; decides nothing.
+ * The status of a flow: queue lengths, counts, latencies, budgets and canaries. It is computed in the same way from the running
+ * actor and from its stored records, so that another process can show it whether or not the flow is running.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
@@ -13,17 +13,20 @@ import type { Release } from './canary.ts';
 import type { ItemRecord } from './items.ts';
 import { consumersOf, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
 
-/** Of one agent, since its flow was first opened. */
+/** The counts of one agent, since its flow was first opened. */
 export interface Counts {
   readonly done: number;
-  /** Tries. */
+  /** The number of failed attempts. `given_up` is the number of messages that failed permanently. */
   readonly failed: number;
   readonly given_up: number;
-  /** ms from when a message came to it until it was done, since the flow was last opened; null = none was yet. */
+  /**
+   * The latency from a message's arrival to its completion, in milliseconds, since the flow was last opened. Null before the
+   * first completion.
+   */
   readonly p50: number | null;
   readonly p95: number | null;
 }
-const LOOK_EVERY = 16; // messages: a quantile of many hardly moves with one
+const LOOK_EVERY = 16; // quantiles are recomputed once per this many messages, because one message hardly moves them
 
 const NONE: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: null };
 
@@ -34,7 +37,7 @@ export interface AgentStatus extends Counts {
   readonly running: number;
   /** Handlers that wait for a timer, a signal, a call or a budget, and messages that are delayed or wait for a limit of their key. */
   readonly suspended: number;
-  /** Those of them that wait for room in a budget. Absent if there are none. */
+  /** The number of suspended handlers that wait for a budget. Absent if there are none. */
   readonly awaitingBudget?: number;
   /** Present while its circuit breaker is open. */
   readonly breaker?: BreakerStatus;
@@ -42,18 +45,18 @@ export interface AgentStatus extends Counts {
   readonly awaitingApproval: number;
   /** Its account, or null if it has no budget and has spent nothing. */
   readonly budget: BudgetStatus | null;
-  /** Its target for p95. */
+  /** Its p95 latency target in milliseconds, or null. */
   readonly slo: number | null;
-  /** Its next edition, where the program has one. */
+  /** The state of its canary, or null if it has none. */
   readonly release: Release | null;
 }
 export interface FlowStatus {
   /** Messages that some agent has not finished. */
   readonly open: number;
-  /** A queue is three quarters full: nothing new should come in from outside. */
+  /** Whether a queue is three quarters full, so that new inputs have to wait. */
   readonly pressed: boolean;
   readonly agents: readonly AgentStatus[];
-  /** From an observation outside to the contract that is called its actuation. */
+  /** The end-to-end latency and count, from an input to the message of the contract `slo.until` that it causes. */
   readonly whole: Pick<AgentStatus, 'p50' | 'p95' | 'done' | 'slo'>;
   /** The account of all agents together, or null if there is no budget and nothing was spent. */
   readonly budget: BudgetStatus | null;
@@ -61,22 +64,25 @@ export interface FlowStatus {
   readonly outputs: OutputRange;
 }
 
-/** What a flow is, for those who have its records only. */
+/** A stored description of a flow, for readers that have its records but not its code. */
 export interface Outline {
-  /** What its program calls it. */
+  /** The name of the flow. */
   readonly name: string;
   readonly agents: readonly { readonly name: string; readonly waitingMax: number; readonly slo: number | null }[];
   readonly slo: number | null;
 }
 
-/** What the stored outline has of an agent in order to explain its waits. An infinite limit is null. */
+/** The limits of an agent in the stored outline, which explain why its messages wait. An infinite limit is stored as null. */
 export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 'perKey' | 'scopes' | 'waitingMax'> {
   readonly concurrency: number;
-  /** The agents whose full queues hold it back. */
+  /** The agents whose full queues pause this one. */
   readonly downstream: readonly string[];
 }
 
-/** The stored outline also has the contract types, from which the console draws the graph, and the encrypted fields. */
+/**
+ * Builds the outline. Beyond `Outline` it has the contract types, from which the console draws the graph, and the encrypted
+ * fields.
+ */
 export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
   const types = (contracts: FlowPlan['takes']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
@@ -110,7 +116,7 @@ export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo:
 export interface Queue {
   readonly size: number;
   readonly running: number;
-  /** Includes those that wait for approval. */
+  /** The number of suspended messages, including those that wait for approval. */
   readonly suspended: number;
   readonly overBudget: number;
 }
@@ -140,7 +146,7 @@ export const STATUS_TABLES: readonly string[] = [
   RANGE_TABLE,
 ];
 
-/** For messages from outside: the last quarter of a queue is for what agents say to each other. */
+/** How many more inputs a queue accepts. Its last quarter is reserved for messages between agents. */
 export function placesLeft(size: number, waitingMax: number): number {
   return Math.ceil((waitingMax * 3) / 4) - size;
 }
@@ -172,7 +178,7 @@ export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStat
   return { open, pressed, agents: each, whole: { done, p50, p95, slo }, budget: budgets.get(WHOLE) ?? null, outputs };
 }
 
-/** With the name of the flow. Null if none was ever opened. */
+/** Computes a flow's name and status from its stored records. Returns null if the flow was never opened. */
 export function readStatus(records: Iterable<StoredRecord>): { readonly name: string; readonly status: FlowStatus } | null {
   const queues = new Map<string, Queue>();
   const counts = new Map<string, Counts>();
@@ -206,13 +212,13 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
 }
 
-/** The record also names the message, for an erasure. */
+/** Drops the record's message id, which is stored only so that an erasure can find it. */
 function breakerStatus(record: Json): BreakerStatus {
   const { since, error } = record as unknown as BreakerStatus;
   return { since, error };
 }
 
-/** Counts for the room; each change is the record to keep. */
+/** The counters of the running actor. Each update returns the record to store. */
 export class Counters {
   readonly counts: Map<string, Counts> = new Map();
   readonly #times = new Map<string, QuantileSketch>();

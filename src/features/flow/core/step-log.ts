@@ -1,4 +1,7 @@
-/** Folds the entries of a message's step log into the present state of each operation. */
+/**
+ * Folds the entries of a message's step log into the current state of each operation (a step, sleep, signal wait or call), for
+ * the replay of its handler. An operation is identified by its position `at`. `steps.ts` describes the entries.
+ */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type StepEntry } from './steps.ts';
 
@@ -6,43 +9,53 @@ export type Ended = Extract<StepEntry, { is: 'ended' }>;
 
 type Applied = Exclude<StepEntry, { is: 'wrote' }>;
 
+/** What the log says about one operation. */
 export interface Logged {
   readonly at: number;
   readonly kind: OperationKind;
   readonly name: string;
-  /** Empty outside `Promise.all`. */
+  /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
-  /** `void`: it has to start again, and need not match the handler. `dormant`: a wait that gave its signal back. */
+  /**
+   * A `void` operation has to start again, and need not match the handler. A `dormant` one is a wait that lost a race and gave
+   * its signal back.
+   */
   state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant';
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
   until?: Millis | undefined;
-  /** The hashes with which it was announced. */
+  /** The hashes of the values that it used, by which swapped parallel branches are detected. */
   inputs?: readonly string[];
-  /** Of a `callAll`, by index. */
+  /** The results of a `callAll`, by index. */
   parts?: Json[];
-  /** By index: the callees that continue if the call is made again. */
+  /** By index: the ids of the failed or cancelled callees, which continue if the call is made again. */
   left?: Map<number, Id>;
 }
 
 export class StepLog {
-  /** By position. */
+  /** The operations, by position. */
   readonly operations: Map<number, Logged> = new Map();
   /** The endings that the handler has not received, by position and in log order. */
   readonly undelivered: Map<number, Ended> = new Map();
   readonly patches: Set<string> = new Set();
-  /** By part of the stream: the number of the handler's own writes. A rewind leaves them to be discarded. */
+  /**
+   * By part of the message's stream: the number of writes that the handler made outside steps. A rewind keeps these entries, so
+   * that their chunks can be discarded.
+   */
   readonly written: Map<number, number> = new Map();
   /** The number of entries. */
   length = 0;
   /** One more than the highest position of the handler's own operations. */
   extent = 0;
-  /** Whether an operation is labelled with its number. */
+  /** Whether any operation has a numbered branch label, such as `?3`. */
   hasNumbered = false;
   /** The step that a retry was to start from, if the log does not have it. */
   unknownStep: string | null = null;
-  /** Only a rewind needs them, and none follows once a handler runs. */
+  /**
+   * The entries so far, which only a rewind (a retry from an earlier step) needs. Null once the handler runs, because no rewind
+   * follows.
+   */
   #entries: Applied[] | null = [];
   #blamed: readonly number[] = [];
 
@@ -55,7 +68,7 @@ export class StepLog {
     this.#apply(entry);
   }
 
-  /** The stored entries have been added. */
+  /** Call when all stored entries have been added. */
   loaded(): void {
     this.#entries = null;
   }
@@ -120,7 +133,7 @@ export class StepLog {
     const logged: Logged = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
     this.operations.set(at, logged);
     this.hasNumbered ||= isNumbered(logged);
-    if (known === undefined) this.#blamed = []; // the handler has continued after those failures
+    if (known === undefined) this.#blamed = []; // a new operation shows that the handler has continued after those failures
     if (at < COMPENSATIONS) this.extent = Math.max(this.extent, at + 1);
     return logged;
   }
