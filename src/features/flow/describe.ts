@@ -1,4 +1,7 @@
-/** A flow apart from its host: its checked options, its actor, and how to connect its handlers and callers to a host. */
+/**
+ * Builds the parts of a flow that do not depend on where it runs: its validated plan, its actor, and a function that connects its
+ * handlers and callers to a host. An embedded flow, a cluster partition and a simulation all start from this description.
+ */
 import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../core/kernel/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
 import { CannotStart } from '../../platform/open-host.ts';
@@ -29,7 +32,7 @@ import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
 import type { FlowServices } from './run-services.ts';
 
-const IN_FLIGHT_MAX = 4_096; // per host, for all agents together
+const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
 
 /** What `fleet()` adds to a flow. */
@@ -48,9 +51,12 @@ export interface FlowInternals {
   readonly wallClock?: (() => number) | undefined;
   /** In a cluster: whether the reservations of all nodes fit under this budget of an agent, or of the whole flow. */
   readonly confirmReservation?: ((who: string, limit: Budget) => Promise<boolean>) | undefined;
-  /** Asked before a handler or one of its operations starts. Once it is false, nothing is committed any more. */
+  /**
+   * In a cluster: whether this node still holds the partition. Checked before a handler or an operation starts. Once it is false,
+   * nothing more is committed.
+   */
   readonly isHeld?: (() => boolean) | undefined;
-  /** Runs the handler of a message that may have killed the process, while no other such handler of the process runs. */
+  /** Runs the handler of a message that may have crashed the process, while no other such handler of the process runs. */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
@@ -59,16 +65,16 @@ export interface FlowDescription {
   readonly rooms: readonly (() => Room)[];
   /** The concurrency of each activity. */
   readonly atOnce: Readonly<Record<string, number>>;
-  /** Call once for each process that opens the flow. `holds`: whether an emitted output needs approval. */
+  /** Call once for each process that opens the flow. `holds` says whether an emitted output needs approval. */
   connect(port: FlowPort, holds?: FlowServices['holds']): FlowEngine;
 }
 
 export interface FlowEngine {
   readonly activities: Readonly<Record<string, FlowActivity>>;
   readonly client: FlowClient;
-  /** Has to be told of every commit, and of the load. */
+  /** The host must call this after loading the records, and after every commit. */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
-  /** Has to be told of every commit that the store refuses. */
+  /** The host must call this for every commit that the store rejects. */
   onRefused(error: Error, input: RefusedInput | null): void;
   /** Rejects the pending and later calls of the client. */
   end(error: Error): void;
@@ -187,7 +193,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   };
 }
 
-/** A caller's callback whose errors become process warnings, because the host calls it. */
+/** Wraps a user's callback so that its errors become process warnings instead of reaching the host that calls it. */
 export function guarded<T>(what: string, callback: ((value: T) => unknown) | undefined): ((value: T) => void) | undefined {
   if (callback === undefined) return undefined;
   const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${messageOf(error)}`, 'SkeinWarning');
@@ -201,7 +207,10 @@ export function guarded<T>(what: string, callback: ((value: T) => unknown) | und
   };
 }
 
-/** The highest cap at which the demands fit into `total` together. What a small demand leaves goes to the larger ones. */
+/**
+ * The highest cap under which all demands together fit into `total` (max-min fairness). What a small demand leaves goes to the
+ * larger ones.
+ */
 function fairShare(demands: readonly number[], total: number): number {
   let left = total;
   for (const [i, demand] of demands.toSorted((a, b) => a - b).entries()) {
@@ -219,11 +228,12 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   );
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
-    // The scope of the address `agent:<flow>/<agent>`, if the names allow one and the activity has room for it.
+    // Add the halt scope of the address `agent:<flow>/<agent>`, if it is a valid scope and the agent is below the limit on
+    // scopes.
     const own = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(own) && plan.scopes.length < SCOPES_MAX ? [own, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
   });
-  // Its items are outputs that wait for approval. The actor publishes each when it is done.
+  // Outputs that need approval wait in the queue of this system agent. The actor publishes each when its empty handler has run.
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
 }

@@ -1,4 +1,7 @@
-/** What the parts of one run of a handler share. */
+/**
+ * The types that `Execution` (`execution.ts`), which replays one run of a handler against its step log, shares with the code that
+ * implements the handler's operations: steps, sleeps, signal waits and calls.
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Ending, Logged, Operation } from './core/index.ts';
 
@@ -6,10 +9,10 @@ import type { Ending, Logged, Operation } from './core/index.ts';
 export type Pause = (ms: number, callback: () => void) => () => void;
 
 export interface ExecutionOptions {
-  /** The same object for all runs of an agent. */
+  /** Identifies the handler: the same object for all runs of an agent. */
   readonly handler: object;
   readonly canSuspend: boolean;
-  /** The message first ran under record version 3 or later. */
+  /** Whether the message first ran under record version 3 or later. */
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
@@ -17,25 +20,32 @@ export interface ExecutionOptions {
   readonly onProgress: () => void;
 }
 
-/** Turns how an operation ended into what the handler gets. May throw, or return a promise. Only a stored error reaches the handler. */
+/**
+ * Converts the stored ending of an operation into the value that the handler receives. It may throw, or return a promise. Only an
+ * error that was stored in the ending is passed to the handler.
+ */
 export type Decode = (ending: Ending, parts: readonly Json[]) => unknown;
 
-/** `logged`: what the log has from an earlier start of the operation. */
+/** Starts an operation. `logged` is what the step log has from an earlier start of it. */
 export type Begin = (operation: Operation, logged: Logged | undefined) => Promise<void>;
 
+/**
+ * An operation that the handler has started in this run. `isUncertain` means that only its name distinguishes it from parallel
+ * operations.
+ */
 export interface Started extends Operation {
   readonly begin: Begin;
   readonly decode: Decode;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
-  /** `dormant`: a wait that gave its signal back, and starts again if it is awaited again. */
+  /** A `dormant` wait has lost a race and given its signal back. It starts again if it is awaited again. */
   state: 'open' | 'dormant' | 'ended';
-  /** The number of results that the handler had received when it first awaited this. */
+  /** The number of results that the handler had received when it first awaited this operation. */
   awaitedAt?: number;
   readonly promise: Promise<unknown>;
   /** The hashes of the values that it uses, if they are to be stored before it starts. */
   inputs?: readonly string[] | undefined;
   isUncertain: boolean;
-  /** An earlier run has stored its result. */
+  /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;
 }

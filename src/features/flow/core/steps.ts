@@ -1,6 +1,7 @@
 /**
- * What a running handler and the flow actor exchange. The handler sends requests, and the actor appends entries to the message's
- * step log. A handler numbers its operations in the order in which it starts them; the log has the order in which they ended.
+ * The protocol between a running handler and the flow actor. The handler sends requests (`StepRequest`), and the actor appends
+ * entries (`StepEntry`) to the message's step log. A handler numbers its operations in the order in which it starts them, and the
+ * log has the order in which they ended.
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
@@ -16,20 +17,23 @@ export interface Operation {
   readonly kind: OperationKind;
   /** The name of the step or signal, or the type of the called contract. Empty for a sleep. */
   readonly name: string;
-  /** The indexes of the `Promise.all` branches that started it, such as `2.0`, or its number, such as `?3` or `+3`. */
+  /**
+   * The label of its parallel branch: its `Promise.all` indexes such as `2.0`, or a number such as `?3` or `+3`. See
+   * `operation-order.ts`.
+   */
   readonly branch?: string;
 }
 
 export interface StoredError {
-  /** `step`: thrown by the step's function. The others end a call or a message. */
+  /** A `step` error was thrown by the step's function. The other kinds end a call or a message. */
   readonly kind: 'step' | 'failed' | 'cancelled' | 'deadlock';
   readonly message: string;
   readonly reason?: string;
-  /** Of a step's error: its name and its other fields that are numbers, booleans or short strings. */
+  /** For a step's error: its name, and its other fields that are numbers, booleans or short strings. */
   readonly fields?: Readonly<Record<string, Json>>;
-  /** A step threw an error that forbids a retry. */
+  /** Set if a step threw an error that forbids a retry. */
   readonly isFinal?: true;
-  /** A step has used up attempts of its own. */
+  /** Set if a step has used up its own attempts. */
   readonly isExhausted?: true;
   /** The name of its class, if that is not its `name`. */
   readonly className?: string;
@@ -38,15 +42,15 @@ export interface StoredError {
   readonly retryAfterMs?: number;
 }
 
-/** What a failed run reports beside its message. */
+/** What a failed run reports in addition to its error message. */
 export interface Failure {
   readonly error: ErrorInfo;
   readonly retryAfterMs?: number;
   /** The step or call whose failure the handler did not deal with. */
   readonly step?: string;
-  /** It is not retried only because a step has used up its own attempts. */
+  /** Set if the run is not retried only because a step has used up its own attempts. */
   readonly isExhausted?: true;
-  /** The handler does not match the step log. */
+  /** Set if the handler does not match the step log. */
   readonly isMismatch?: true;
 }
 
@@ -57,47 +61,58 @@ export interface Ending {
 }
 
 export type StepEntry =
-  /** `until`: the deadline of a wait for a duration. */
+  /** The operation has started. `until` is the deadline of a wait for a duration. */
   | (Operation & { readonly is: 'begun'; readonly until?: Millis })
-  /** Of a wait that a signal ended: its deadline, and whether the signal was sent to this message and not to its input. */
+  /**
+   * The operation has ended. A wait that received a signal keeps its deadline, and `isDirect` says that the signal was addressed
+   * to this message instead of the input that caused it.
+   */
   | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis; readonly isDirect?: true })
   /** One result of a `callAll`. */
   | { readonly is: 'part'; readonly at: number; readonly index: number; readonly value: Json }
   /** A failed step that the next attempt runs again, or a wait that starts again because its signal was invalid. */
   | { readonly is: 'forgotten'; readonly at: number }
-  /** A step that waits for its next attempt, or without `error` an operation that waits for room in a budget. */
+  /** A step waits for its next attempt or, without `error`, an operation waits for a budget. */
   | (Operation & { readonly is: 'paused'; readonly error?: StoredError; readonly until?: Millis })
-  /** Its pause is over. */
+  /** The operation's pause is over. */
   | { readonly is: 'due'; readonly at: number }
-  /** A wait that had lost its races gave its signal back, or was withdrawn. It starts again if it is awaited again. */
+  /** A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again if it is awaited again. */
   | { readonly is: 'returned'; readonly at: number }
-  /** A step or call of a parallel branch is about to start after I/O outside steps. `inputs`: hashes of the values that it uses. */
+  /**
+   * A step or call of a parallel branch is about to start after I/O outside steps. `inputs` are hashes of the values that it
+   * uses.
+   */
   | (Operation & { readonly is: 'announced'; readonly inputs: readonly string[] })
-  /** A callee that failed or was cancelled. If the call is made again, this message continues. */
+  /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
   | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
-  /** The failures that ended an attempt. They stay stored until the message is resumed. */
+  /** The failed operations that ended an attempt. Their failures stay stored until the dead letter is retried. */
   | { readonly is: 'blamed'; readonly positions: readonly number[] }
-  /** A dead letter was retried: what had not ended, or was blamed, starts again. `from` also discards that step and all later entries. */
+  /**
+   * A dead letter was retried, so unfinished and `blamed` operations start again. `from` also discards that step and all later
+   * entries.
+   */
   | { readonly is: 'resumed'; readonly from?: string }
   /**
-   * The stream has a part `at`: what that step wrote, and the handler after that operation had ended. `count` is the number of the
-   * handler's own writes, or null once the part is discarded.
+   * The message's stream has a part `at`: what that step wrote, and what the handler wrote after that operation had ended.
+   * `count` is the number of writes outside the step, or null once the part is discarded.
    */
   | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
 
-/** One call of a `call` or `callAll` that is made again. */
+/** One callee of a `call` or `callAll` that is made again. */
 export interface RepeatedCall {
   readonly index: number;
   readonly data: Json;
   readonly id?: Id;
 }
 
-/** What a handler has published since its last write. It counts even if the run is over. */
+/**
+ * The chunks, status and attributes that a handler has published since its last write. It is applied even if the run has ended.
+ */
 export interface StreamWrite {
   readonly do: 'write';
-  /** The same when the write is repeated. */
+  /** Identifies the write, so that a repeat is ignored. */
   readonly token: string;
   readonly batch?: Json;
   readonly status?: string;
@@ -106,36 +121,38 @@ export interface StreamWrite {
   readonly parts: readonly (readonly [at: number, count: number | null])[];
 }
 
-/** What the journal keeps of a model call beside its new messages. */
+/** What the journal keeps of a model call in addition to its new messages. */
 export interface ModelNote {
   readonly name: string;
-  /** The same for the calls of one tool loop of a handler. */
+  /** Identifies the conversation: it is the same for all calls of one tool loop of a handler. */
   readonly thread: number;
   /** The number of messages up to the model's last answer, which are not recorded again. */
   readonly earlier: number;
 }
 
-/** Says that a step has been running for `tookMs`. It changes no record: timelines read it from the journal. */
+/** Reports that a step has been running for `tookMs`. It changes no record, and timelines read it from the journal. */
 export interface StepNote {
   readonly do: 'note';
   readonly at: number;
   readonly name: string;
   readonly tookMs: number;
-  /** As JSON text. */
+  /** The step's input, as JSON text. */
   readonly input?: string;
   readonly model?: ModelNote;
 }
 
-/** `tookMs`, and the fields of `spend` beside its amount, are likewise only for timelines. */
+/** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
 export type StepRequest =
   | StepNote
   | StreamWrite
-  /** Not from a run. */
+  /** Sent by the eraser, not by a run. */
   | ErasureRequest
   /** Sends an input that does not depend on the handler's message. The operation ends with its id. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & Ending & { readonly do: 'store'; readonly tookMs?: number })
-  /** Either for `ms`, or `until` an earlier deadline or a `date`. A signal goes to the wait with the highest `rank`. */
+  /**
+   * Waits for `ms`, `until` the deadline of an earlier run, or until a `date`. A signal goes to the wait with the highest `rank`.
+   */
   | (Operation & {
       readonly do: 'wait';
       readonly ms: number | null;
@@ -143,7 +160,10 @@ export type StepRequest =
       readonly date?: number;
       readonly rank?: number;
     })
-  /** The arguments were staged before, as `RepeatedCall`s if it `isRepeated`. `type` is the contract, if that is not the name. */
+  /**
+   * Starts a call whose arguments were sent before with `stage`, as `RepeatedCall`s if it `isRepeated`. `type` is the contract,
+   * if that differs from the name.
+   */
   | (Operation & {
       readonly do: 'call';
       readonly concurrency: number;
@@ -152,7 +172,7 @@ export type StepRequest =
       readonly to?: string;
       readonly reserve?: Spend;
     })
-  /** Asks for room in the budgets. The operation is paused if there is none. */
+  /** Asks whether the budgets allow the operation. If not, it is paused. */
   | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
   | (Operation & {
       readonly do: 'pause';
@@ -161,17 +181,23 @@ export type StepRequest =
       readonly attempt?: number;
       readonly tookMs?: number;
     })
-  /** Part of a list that may be too long for one message. The actor keeps it in memory until the list is used. */
+  /** One part of a list that may be too long for one request. The actor keeps it in memory until the list is used. */
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
-  /** `discarded`: why the signal that ended this wait is invalid. */
+  /** Makes an operation start again. `discarded` says why the signal that ended this wait is invalid. */
   | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
-  /** `lost`: the positions of other waits that are withdrawn first, so that the signal does not pass through each of them. */
+  /**
+   * Gives a signal back. `lost` are the positions of other waits that are withdrawn first, so that the signal does not pass
+   * through each of them.
+   */
   | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
   | (Operation & { readonly do: 'announce'; readonly inputs: readonly string[] })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend; readonly at?: number; readonly outputTokens?: number }
-  /** Of a metered agent. `parts`: the number of parts that its state has now. */
+  /**
+   * Commits the state and spending of a metered agent while it runs (see `meter.ts`). `parts` is the current number of parts of
+   * its state.
+   */
   | {
       readonly do: 'checkpoint';
       readonly state: StateChange;
@@ -181,19 +207,21 @@ export type StepRequest =
     }
   /** The handler has called `onAbort`. */
   | { readonly do: 'compensates' }
-  /** Not from a run: the dead letter of this item no longer exists. */
+  /** Reports that a dead letter no longer exists. Not sent by a run. */
   | { readonly do: 'discard'; readonly letter: string }
   /** Only delivers `Report.trace`. */
   | { readonly do: 'trace' };
 
 /** The names of the signals of one message. */
 export interface SignalState {
-  /** Sent, and not received yet. */
+  /** The signals that were sent, and that no handler has received yet. */
   readonly kept: readonly string[];
   readonly awaited: readonly string[];
 }
 
-/** A request with the item and the run that it comes from. `trace` becomes `ItemRecord.trace`. */
+/**
+ * A request with the item key (`<agent>/<message id>`) and the run that it comes from. `trace` is stored as `ItemRecord.trace`.
+ */
 export type Report = StepRequest & { readonly key: string; readonly run: number; readonly trace?: string };
 
 /** The position under which a handler stages the messages that it emits. */
@@ -202,11 +230,12 @@ export const EMITTED = -1;
 /** The position of a handler's first compensation. */
 export const COMPENSATIONS = 50_000_000;
 
-/** Only the fields that identify it. */
+/** Whether the operation's branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
 export function isNumbered({ branch = '' }: Operation): boolean {
   return branch[0] === '?' || branch[0] === '+';
 }
 
+/** Copies only the fields that identify an operation. */
 export function operationOf({ at, kind, name, branch }: Operation): Operation {
   return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
 }

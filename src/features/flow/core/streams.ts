@@ -1,6 +1,7 @@
 /**
- * The ordered streams between the partitions of a fleet. A transfer is committed with the change that caused it, numbered for its
- * destination, and kept until that has committed it. The destination stores the last number, so it applies each transfer once.
+ * The ordered, exactly-once channels between the partitions of a clustered fleet. A transfer is committed with the change that
+ * caused it, numbered for its destination, and kept until the destination has committed it. The destination stores the last
+ * number, so it applies each transfer once.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -8,15 +9,18 @@ import type { Amount } from './budgets.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Ending } from './steps.ts';
 
-/** `<destination>/<number>` */
+/** Has each unacknowledged transfer under `<destination>/<number>`. */
 export const OUTBOUND_TABLE = 'outbound';
-/** `sent/<destination>` and `received/<source>`: the last number. */
+/** Has the last transfer number under `sent/<destination>` and `received/<source>`. */
 export const STREAM_TABLE = 'stream';
 
 const BATCH_MAX = 512;
 const BATCH_CHARS_MAX = 400_000;
 
-/** What is known of an input: when it arrived, and how many of its messages went around a cycle since a timer last fired. */
+/**
+ * What is tracked for an input: when it arrived (`at`), and how many of its messages went around a cycle of agents (`looped`)
+ * since a timer last fired (`since`).
+ */
 export interface Followed {
   readonly at: Millis;
   looped: number;
@@ -29,18 +33,18 @@ export interface MessageTransfer {
   readonly agent: string;
   readonly type: string;
   readonly message: Json;
-  /** The partition that keeps the signals of its correlation. */
+  /** The partition that keeps the signals for the input that caused this message. */
   readonly root: number;
-  /** An item at the source waits for `ended`. */
+  /** Set if the source waits for an `ended` transfer with the result. */
   readonly isAwaited?: true;
-  /** The key of the caller. */
+  /** For a call: the key of the calling item. */
   readonly owner?: string;
   readonly callers?: readonly string[];
   readonly followed?: Readonly<Followed>;
   readonly options?: InputOptions;
 }
 
-/** See `key-limits.ts`. */
+/** The requests and grants of permits under per-key limits. See `key-limits.ts`. */
 export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
   | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean; readonly wanted?: Amount }
   | { readonly do: 'grant'; readonly allowance?: Amount }
@@ -54,9 +58,9 @@ export type Transfer =
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
   | { readonly is: 'cancel-item'; readonly key: string }
-  /** This caller will make none of its calls again. */
+  /** The caller `owner` will not repeat any of its calls, so what is retained of its callees can be deleted. */
   | { readonly is: 'release-callees'; readonly owner: string }
-  /** See `spans.ts`. */
+  /** This and the following transfers track an input's work and signals across partitions. See `spans.ts`. */
   | { readonly is: 'release' | 'cancel'; readonly id: Id; readonly heir?: number }
   | { readonly is: 'want'; readonly id: Id; readonly name: string }
   | { readonly is: 'signal' | 'signal-returned'; readonly id: Id; readonly name: string; readonly data: Json };
@@ -67,13 +71,13 @@ export interface TransferBatch {
   readonly transfers: readonly Transfer[];
 }
 
-/** The answer of the destination. */
+/** The destination's reply to a batch. */
 export interface TransferReceipt {
   /** The last number that it has committed. */
   readonly upTo: number;
   /** Its agents whose queues are full. */
   readonly congested: readonly string[];
-  /** Why it did not take the next transfer. */
+  /** Why it did not accept the next transfer. */
   readonly problem?: string;
 }
 
@@ -81,16 +85,16 @@ export interface StreamTotals {
   /** By destination: the last number that was sent, and the last that was acknowledged. */
   readonly sent: readonly number[];
   readonly acknowledged: readonly number[];
-  /** From all sources. */
+  /** The number of transfers received from all sources. */
   readonly received: number;
-  /** Messages that are on their way to an agent, and that no item here stands for. */
+  /** The number of messages that are on their way to an agent, and that no open item of this partition accounts for. */
   readonly inTransit: number;
 }
 
 export class Streams {
-  /** Transfers that are not acknowledged. */
+  /** The number of unacknowledged transfers. */
   size = 0;
-  /** By destination, then by number. */
+  /** The unacknowledged transfers, by destination and then by number. */
   readonly #outbound: Map<number, Transfer>[] = [];
   readonly #sent: number[] = [];
   readonly #received: number[] = [];
@@ -145,12 +149,12 @@ export class Streams {
       outbound.delete(number);
       out.put(OUTBOUND_TABLE, `${to}/${number}`, null);
     }
-    if (this.#congested.has(to)) this.#changed.add(to); // callers that wait for capacity look again after a commit
+    if (this.#congested.has(to)) this.#changed.add(to); // force a commit, after which senders that wait for capacity check again
     if (congested.length === 0) this.#congested.delete(to);
     else this.#congested.set(to, congested);
   }
 
-  /** Whether a destination has reported a full queue: of this agent, or without one of any. */
+  /** Whether a destination has reported a full queue for this agent or, without `agent`, for any agent. */
   isCongested(agent?: string): boolean {
     for (const agents of this.#congested.values()) if (agent === undefined || agents.includes(agent)) return true;
     return false;
@@ -172,7 +176,7 @@ export class Streams {
     this.#changed.clear();
   }
 
-  /** Partitions can be added while this one is open. */
+  /** Grows the arrays to include a partition. Partitions can be added while this one is open. */
   #include(partition: number): void {
     while (this.#outbound.length <= partition) {
       this.#outbound.push(new Map());

@@ -1,7 +1,7 @@
 /**
- * Finds the message that kills the process. Every item that was running at a crash is a suspect, and suspects run one at a time.
- * After a second crash without progress a suspect runs while nothing else does. Only a crash in which an item ran alone counts
- * against its attempts, so that its neighbours are never charged.
+ * Finds a poison message that crashes the process. Every item (a message at an agent) that was running at a crash is a suspect,
+ * and suspects run one at a time. After a second crash without progress, a suspect runs while nothing else does. Only a crash in
+ * which an item ran alone counts against its attempts, so that innocent messages never become dead letters.
  */
 import type { Refusal } from '../../../core/protocol/index.ts';
 import type { Item } from './items.ts';
@@ -13,7 +13,7 @@ export class Suspects {
   readonly #waiting = new Set<Item>();
   #running: Item | null = null;
 
-  /** Whether no other handler may start. */
+  /** Whether a suspect is running in isolation, so that no other handler may start. */
   get isRunningAlone(): boolean {
     return this.#running !== null && needsIsolation(this.#running);
   }
@@ -33,7 +33,7 @@ export class Suspects {
     this.#running = item;
   }
 
-  /** Its run has ended, or it was removed. */
+  /** Call when the item's run has ended, or the item was removed. */
   remove(item: Item): void {
     this.#waiting.delete(item);
     if (this.#running === item) this.#running = null;

@@ -1,11 +1,12 @@
 /**
- * What belongs to each end user, as cold records that hold only ids and hashes. An export or an erasure starts from them.
+ * An on-disk index of the data that belongs to each end user of a flow. Its keys contain only ids and hashes. An export or an
+ * erasure starts from it. `<hash>` is the hash of a user's id, and `<owner>` the hash of a state's agent and ordering key.
  *
  *   user/<hash>/message/<id>     a message of the user
  *   user/<hash>/cause/<id>       a message of another user, or of none, that caused one
- *   user/<hash>/state/<owner>    a state that one of their messages wrote, by the hash of its owner
+ *   user/<hash>/state/<owner>    a state that one of their messages wrote
  *   user/<hash>/agent/<name>     an agent that takes their data out of the fleet
- *   writer/<owner>/<hash or ->   who has written a state
+ *   writer/<owner>/<hash or ->   a user who has written a state, or - for a message without a user
  *   unindexed/<hash>             the user had messages from before their contract named a user
  *   blob/<hash>/<name>           a blob that the user's erasure has yet to delete
  *   erasure/<time>-<hash>        an erasure that is complete
@@ -35,7 +36,10 @@ export function link(user: string, kind: LinkKind, name: string, out: Effects): 
   out.put(USER_TABLE, `${userPrefix(userHash(user))}${kind}/${name}`, true);
 }
 
-/** `given` is the message before its contract has named its user. */
+/**
+ * Indexes a message under its user. `given` is the message before `withUser` set that user. If the user has changed, the
+ * message's causes are indexed too.
+ */
 export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
   if (user === undefined) return;
   link(user, 'message', id, out);

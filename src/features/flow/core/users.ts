@@ -5,7 +5,10 @@ import type { FlowMessage } from './speech.ts';
 
 const SESSION_PREFIX = 'user:';
 
-/** A message that leaves its user's field empty gets a user of its own, so that it cannot write to the common memory by mistake. */
+/**
+ * Sets the message's user from the field that its contract names. If that field is empty and no user is inherited, the message
+ * gets an anonymous user, so that it cannot write to the memory of all users by mistake.
+ */
 export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'user'>>(
   message: M,
   { user: field }: Pick<Contract, 'user'>,

@@ -1,6 +1,7 @@
 /**
- * What callers can see of a message while it runs: its chosen id, attributes, status and stream. They are cold records, which
- * outlive the item for as long as a result does. An item that has none of them costs nothing.
+ * Stores the view of a message, which is what callers can see while it runs: its chosen id, attributes, status and stream. An
+ * item is one message at one agent, with the key `<agent>/<message id>`. Views are on-disk records that outlive their item for as
+ * long as a result does. An item that uses none of these features has no view.
  */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -8,11 +9,14 @@ import type { Attributes } from './input-options.ts';
 import type { Item, Items, View } from './items.ts';
 import type { Ending, StreamWrite } from './steps.ts';
 
-/** `<id>/<agent>`: an `EndedView`. `<id>/<agent>/status`: the status as JSON text. */
+/** Has an `EndedView` under `<id>/<agent>`, and the status as JSON text under `<id>/<agent>/status`. */
 export const VIEW_TABLE = 'view';
-/** `<item key>/<number>`: one batch of a stream, as the stored payload of JSON text. */
+/** Has each batch of a stream under `<item key>/<number>`, as a stored payload of JSON text. */
 export const CHUNK_TABLE = 'chunk';
-/** `<hash of name and value>/<age>/<id>/<agent>`, so that the newest message comes first. */
+/**
+ * The index for `find`. Its keys are `<hash of name and value>/<inverted time>/<id>/<agent>`, so that the newest message comes
+ * first.
+ */
 export const ATTRIBUTE_TABLE = 'attribute';
 
 export const STATUS_SUFFIX = '/status';
@@ -21,7 +25,10 @@ export const ATTRIBUTES_MAX = 64;
 const TIME_MAX = 2 ** 48;
 const NUMBER_DIGITS = 10;
 
-/** An entry of a batch: a chunk of a part, or the instruction to discard the earlier chunks of one part or of all. */
+/**
+ * An entry of a batch: a chunk, or the instruction to discard the earlier chunks of one part (null for all). A part is the
+ * position of the handler's operation that the chunk belongs to.
+ */
 export type StreamEntry = readonly [part: number, chunk: Json] | readonly [part: number | null];
 
 export interface EndedView extends View {
@@ -32,7 +39,7 @@ export interface EndedView extends View {
   readonly error?: Ending['error'];
 }
 
-/** Of a message whose view has expired: what is left to delete. */
+/** What remains to be deleted of a view that has expired. */
 export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches'> {
   readonly item: string;
 }
@@ -60,7 +67,8 @@ export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Ef
   if (write.status !== undefined) out.put(VIEW_TABLE, viewKey(item.key) + STATUS_SUFFIX, write.status);
   if (write.attributes !== undefined) setAttributes(item, write.attributes, out);
   for (const [at, count] of write.parts) {
-    // A write is no progress, or a handler that writes and then kills the process would never be given up.
+    // A write must not reset the crash count as progress does, or a handler that writes and then crashes the process would be
+    // retried forever.
     const { crashes, log = 0 } = record;
     if (crashes?.log === log) record.crashes = { ...crashes, log: log + 1 };
     items.append(item, { is: 'wrote', at, count }, out);
@@ -76,7 +84,9 @@ export function setAttributes({ key, record }: Item, attributes: Attributes, out
   view.attributes = attributes;
 }
 
-/** The handler starts again without its step log, so it will write everything again. */
+/**
+ * Tells readers to discard all chunks. Call it when the handler restarts without its step log, and will write everything again.
+ */
 export function discardStream(item: Item, out: Effects): void {
   if (item.record.view?.batches !== undefined) appendBatch(item, JSON.stringify([[null]] satisfies StreamEntry[]), out);
 }

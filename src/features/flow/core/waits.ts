@@ -1,4 +1,10 @@
-/** What handlers wait for: sleeps, signals, the next attempt of a step and room in a budget. Also keeps signals that came early. */
+/**
+ * The durable waits of handlers in a flow actor: sleeps, signals, the next attempt of a step, and a budget. Also buffers the
+ * signals that arrive before a handler waits for them.
+ *
+ * An item is one message at one agent. Host time never goes backwards, so it runs ahead of the wall clock after that was set
+ * back.
+ */
 import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
@@ -8,24 +14,24 @@ import { type Operation, operationOf, type SignalState, type StepEntry, type Ste
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
 
-/** Starts the name of a signal that only reaches a wait which has begun, and is never kept. */
+/** The prefix of the signals of `ctx.callback`. They only reach a wait that has begun, and are never buffered. */
 export const CALLBACK_PREFIX = 'skein.callback.';
 
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
 const CLOCK_TIMER = '#clock';
 const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
-const FIRST_RETURNED = -1e9; // signals that came back are numbered from here, so that they go before the others
+const FIRST_RETURNED = -1e9; // signals that a wait gave back are numbered from here, so that they go before the others
 const CLOCK_NOISE_MS = 100;
 const CLOCK_CHECK_MS = 5000;
-export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
+export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the policy gate
 
 export interface Wait extends Operation {
   readonly until: Millis | null;
-  /** `until` is a time on the wall clock. Otherwise it is host time, which continues when that clock is set back. */
+  /** Set if `until` is a time on the wall clock instead of host time. */
   readonly isDate?: true;
   readonly rank?: number;
-  /** The operation starts again when the wait is over. Without `until` it waits for a budget. */
+  /** Set if the operation starts again when the wait is over. Without `until` it waits for a budget. */
   readonly isPause?: true;
   readonly reserve?: Spend;
 }
@@ -51,18 +57,18 @@ export interface WaitsOptions {
   readonly items: Items;
   /** Adds to the item's step log, and wakes the item if the entry lets it continue. */
   readonly append: (item: Item, entry: StepEntry, out: Effects) => void;
-  /** The signals of a dead letter are kept for its retry. */
+  /** Whether the message or input has a dead letter. Its signals are then kept for the retry. */
   readonly hasLetterFor: (id: string) => boolean;
   readonly remote: RemoteWaits | undefined;
   readonly wallClock: (() => number) | undefined;
 }
 
-/** The work of an input in the other partitions of a fleet. */
+/** In a cluster: access to the waits and signals of an input in other partitions. */
 export interface RemoteWaits {
   isOpen(id: string): boolean;
-  /** A handler here waits for a signal, which another partition may keep. */
+  /** Requests a signal that a handler here waits for from the partition that buffers the input's signals. */
   want(id: Id, name: string, out: Effects): void;
-  /** Sends a signal on if a handler in another partition waits for it. */
+  /** Forwards a signal if a handler in another partition waits for it. Returns whether one does. */
   pass(id: string, name: string, data: Json, out: Effects): boolean;
   awaited(id: string): readonly string[];
 }
@@ -72,11 +78,11 @@ export class Waits {
   clockOffset = 0;
   readonly #items: Items;
   readonly #options: WaitsOptions;
-  /** By the key of the item. */
+  /** The open waits, by the key of their item. */
   readonly #waits = new PassingMap<string, Wait[]>();
   /** By agent: the waits for a budget with the keys of their items, the oldest first. */
   readonly #overBudget = new Map<string, Map<Wait, string>>();
-  /** By the id that they were sent to, the oldest first. */
+  /** The buffered signals, oldest first, by the id that they were sent to. */
   readonly #early = new Map<string, Signal[]>();
   readonly #remote: RemoteWaits | undefined;
 
@@ -98,7 +104,7 @@ export class Waits {
 
   loadWait(key: string, value: Json, out: Effects): void {
     const itemKey = key.slice(0, key.lastIndexOf('/'));
-    // The item's own string: a slice would keep the whole key of the wait in memory.
+    // Use the item's own key string. A slice would keep the wait's longer key in memory.
     this.#add(this.#items.get(itemKey)?.key ?? itemKey, value as unknown as Wait, out);
   }
 
@@ -123,7 +129,7 @@ export class Waits {
     if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
   }
 
-  /** Ends those of these waits for a signal that are still open, without a result. */
+  /** Ends the item's open waits at these positions, without a result. */
   withdraw(item: Item, positions: readonly number[], out: Effects): void {
     const chosen = new Set(positions);
     for (const wait of this.#waits.get(item.key)?.filter(({ at }) => chosen.has(at)) ?? []) {
@@ -132,13 +138,13 @@ export class Waits {
     }
   }
 
-  /** The operation starts again at `until`. */
+  /** Pauses an operation, which starts again at `until`. */
   pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
     this.#items.append(item, { is: 'paused', ...operationOf(operation), until, ...(error === undefined ? {} : { error }) }, out);
     this.#store(item, { ...operationOf(operation), until, isPause: true }, out);
   }
 
-  /** The operation starts again when `admitWaiting` finds room for it. */
+  /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
   awaitBudget(item: Item, operation: Operation, reserve: Spend | undefined, out: Effects): void {
     this.#items.append(item, { is: 'paused', ...operationOf(operation) }, out);
     this.#store(
@@ -162,8 +168,8 @@ export class Waits {
   }
 
   /**
-   * Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. `isReturned`: it came back from a
-   * wait that no longer wanted it, so it is older than those that are kept.
+   * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that it came back from a wait that
+   * no longer wanted it, so it is older than the buffered signals.
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
@@ -179,7 +185,7 @@ export class Waits {
     return 'taken';
   }
 
-  /** Gives a signal to the oldest handler here that waits for it. False if none does. */
+  /** Gives a signal to the oldest handler in this partition that waits for it. Returns false if none does. */
   deliver(id: string, name: string, data: Json, out: Effects): boolean {
     for (const item of this.#items.causedBy(id)) {
       let wait: Wait | undefined;
@@ -194,7 +200,7 @@ export class Waits {
     return false;
   }
 
-  /** Removes the oldest kept signal that a wait for `name` receives. */
+  /** Removes and returns the oldest buffered signal that matches a wait for `name`. */
   take(id: string, name: string, out: Effects): Signal | null {
     const early = this.#early.get(id) ?? [];
     const index = early.findIndex((one) => namesSignal(one.name, name));
@@ -205,7 +211,7 @@ export class Waits {
     return signal;
   }
 
-  /** Removes all kept signals of `id`. */
+  /** Removes and returns all buffered signals of `id`. */
   takeAll(id: string, out: Effects): readonly Signal[] {
     const signals = this.#early.get(id) ?? [];
     for (const signal of signals) out.put(SIGNAL_TABLE, signalKey(signal), null);
@@ -231,7 +237,7 @@ export class Waits {
     }));
   }
 
-  /** Handles a timer if it is one of these. Returns the item whose sleep or deadline has ended. */
+  /** Handles a timer if it belongs to a wait or a signal. Returns the item whose wait has ended, or null. */
   fire(timer: string, now: Millis, out: Effects): Item | null {
     if (timer.startsWith(SIGNAL_TIMER)) this.#dropSignals(timer.slice(SIGNAL_TIMER.length), out);
     if (!timer.startsWith(WAIT_TIMER)) return null;
@@ -249,7 +255,7 @@ export class Waits {
     return item;
   }
 
-  /** The item no longer waits for anything. */
+  /** Removes all waits of an item. */
   clear(item: Item, now: Millis, out: Effects): void {
     for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item.key, wait, out);
     this.#waits.delete(item.key);
@@ -257,7 +263,7 @@ export class Waits {
     for (const id of [item.id, item.record.correlation]) this.expire(id, now, out);
   }
 
-  /** Drops the signals that are kept for `id` unless it still has work a moment later. */
+  /** Drops the buffered signals of `id` after a moment, unless it still has open work then. */
   expire(id: string, now: Millis, out: Effects): void {
     if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
   }
@@ -327,7 +333,10 @@ function agentIn(itemKey: string): string {
   return itemKey.slice(0, itemKey.indexOf('/'));
 }
 
-/** Whether `sent` is `awaited`, or the name in that contract type: `answer` for `shop.event.answer.v1`. */
+/**
+ * Whether the signal name `sent` matches `awaited`, either exactly or as the name within that contract type: `answer` matches
+ * `shop.event.answer.v1`.
+ */
 export function namesSignal(sent: string, awaited: string): boolean {
   return sent === awaited || sent === /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(awaited)?.[1];
 }

@@ -1,10 +1,13 @@
 /**
- * The life of an item apart from its runs: queueing, suspension, calls and its end. `cancellation.ts` and `recovery.ts` have the
- * ends without a result.
+ * Moves the items of a flow actor through their life cycle: routing, queueing, suspension, calls and completion. An item is one
+ * message at one agent. `runs.ts` handles its runs, and `cancellation.ts` and `recovery.ts` the ends without a result.
  *
  *   queued ─▶ running ─▶ done, dead letter or cancelled
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
+ *
+ * `lines` are the agents' queues. In a cluster, a stand-in is a local item that waits for the result of an item in another
+ * partition.
  */
 import { assert, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
@@ -45,7 +48,7 @@ import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
 const LOOPED_MAX = 10_000; // messages that one input sends around a cycle of agents without a timer in between
-const FOLLOWED_MAX = 4_096; // inputs for which that is counted
+const FOLLOWED_MAX = 4_096; // the number of recent inputs for which that is counted
 const NO_OPTIONS: InputOptions = {};
 
 export interface FlowRoomOptions extends FlowPlan {
@@ -53,22 +56,22 @@ export interface FlowRoomOptions extends FlowPlan {
   readonly title?: string;
   /** `host:<realm>/<host>` */
   readonly address: string;
-  /** End-to-end latency is measured until a message of this contract; null if it is not measured. */
+  /** End-to-end latency is measured from an input to a message of this contract. Null if it is not measured. */
   readonly until: Contract | null;
   /** The p95 target of that latency, in milliseconds. */
   readonly slo?: number | null;
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
   readonly keepResultsMs?: number | undefined;
-  /** Gated messages name the agent that emitted them as their source. */
+  /** Whether gated messages name the agent that emitted them as their source. */
   readonly namesSenders?: boolean;
-  /** Writes `EVENT_TABLE`. */
+  /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
-  /** The machine's clock, which host time is ahead of after that was set back. Default: host time. */
+  /** The machine's clock. Host time runs ahead of it after it was set back. Default: host time. */
   readonly wallClock?: (() => number) | undefined;
-  /** Whether this process has loaded the actor before, so that the handlers which were running have not crashed it. */
+  /** Whether this process has loaded the actor before. If so, the handlers that were running did not crash the process. */
   readonly isReloading?: () => boolean;
 }
 
@@ -90,17 +93,17 @@ export class Workload implements Lifecycle {
   readonly counters: Counters = new Counters();
   readonly series: Series = new Series(this.counters);
   readonly partition: Partition | undefined;
-  /** Recent inputs. */
+  /** The arrival time and loop count of recent inputs, by id. */
   readonly followed: PassingMap<Id, Followed> = new PassingMap();
-  /** By type. */
+  /** The agents that offer each contract, by type. */
   readonly offerers: ReturnType<typeof offerersOf>;
-  /** Whether a contract names a user. */
+  /** Whether any contract has a `user` field. */
   readonly hasUsers: boolean;
   readonly #takers = new Map<string, string[]>();
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
-  /** Called when an item no longer waits for a call that it has reserved for. */
+  /** Called when an item no longer waits for a call for which it has reserved budget. */
   onReservedCallEnded: (caller: Item, at: number, out: Effects) => void = () => {};
 
   constructor(options: FlowRoomOptions) {
@@ -132,7 +135,7 @@ export class Workload implements Lifecycle {
     return this.lines.get(item.record.agent)!;
   }
 
-  /** Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
+  /** The item's lane. Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
   laneOf(item: Item): string {
     return this.lineOf(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
   }
@@ -146,7 +149,7 @@ export class Workload implements Lifecycle {
     return [...this.lines].flatMap(([name, { isCongested }]) => (isCongested ? [name] : []));
   }
 
-  /** The contract of a stored item. */
+  /** The contract of a stored item. Throws if the flow no longer has the agent or the contract. */
   contractFor(agent: string, type: string): Contract {
     const contract = this.lines.has(agent) ? this.contracts.get(type) : undefined;
     if (contract !== undefined) return contract;
@@ -156,7 +159,7 @@ export class Workload implements Lifecycle {
     );
   }
 
-  /** Queues the stored items as they were. */
+  /** Rebuilds the queues from the stored items. */
   restore(items: readonly Item[], now: Millis, out: ColdEffects): void {
     // An item that has started is the first of its lane, even if a deferred call with that key is older.
     const rank = ({ record }: Item): number => (record.running ? 0 : record.run === undefined ? 2 : 1);
@@ -218,7 +221,9 @@ export class Workload implements Lifecycle {
     else this.publish(message, out);
   }
 
-  /** Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are neither delayed nor debounced. */
+  /**
+   * Adds an item that this partition handles. `mayWait` is false for a call and a retry, which are neither delayed nor debounced.
+   */
   accept(
     agent: string,
     message: FlowMessage,
@@ -232,7 +237,8 @@ export class Workload implements Lifecycle {
     if (priority !== undefined) item.record.priority = priority;
     if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
-    // A name can be used again once its message has expired, and the steps of the two must not share idempotency keys.
+    // A chosen id can be reused once its message has expired. A salt keeps the steps of the two messages from sharing idempotency
+    // keys.
     if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
@@ -250,7 +256,9 @@ export class Workload implements Lifecycle {
     return item;
   }
 
-  /** Sends an input for a handler. Like that of any input in a cluster, its id ends with the partition that keeps its result. */
+  /**
+   * Sends a new input for `ctx.start`. Like every input's id in a cluster, its id ends with the partition that keeps its result.
+   */
   startDetached(parent: Item, request: Extract<StepRequest, { do: 'start' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
     const { type, data, options } = request;
@@ -268,7 +276,7 @@ export class Workload implements Lifecycle {
     if (this.partition?.forwardOutput(message, out) !== true) this.archive.publish(message, out);
   }
 
-  /** Lets the first item of a lane start again. */
+  /** Makes an item ready to start again, if it is the first of its lane. */
   requeue(item: Item): void {
     const { record } = item;
     if (record.wait === 'approval') record.wait = undefined;
@@ -279,11 +287,11 @@ export class Workload implements Lifecycle {
     else this.lineOf(item).again(item.key, item.recentFailures);
   }
 
-  /** Takes an item that is not running out of everything that would start it. */
+  /** Removes an item that is not running from the queues, timers and permits that would start it. */
   withdraw(item: Item, now: Millis, out: Effects): void {
     const { record, key } = item;
     const line = this.lineOf(item);
-    if (line.isRunning(key)) line.end(key, 'unclear', now); // its message was being read
+    if (line.isRunning(key)) line.end(key, 'unclear', now); // it had a slot while its message was being read
     if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
     if (record.from > now || item.failures > 0) out.timer(key, null);
     this.suspects.remove(item);
@@ -292,7 +300,7 @@ export class Workload implements Lifecycle {
     this.onWithdrawn(item, out);
   }
 
-  /** The actor gets a `records` input under the item's key. */
+  /** Reads the item's message from disk. The actor receives it as a `records` input under the item's key. */
   readMessage({ key }: Item, out: ColdEffects): void {
     out.read(key, { table: PAYLOAD_TABLE, keys: [key] });
   }
@@ -319,7 +327,7 @@ export class Workload implements Lifecycle {
     standIn.message = null;
   }
 
-  /** False if the agent handles the message in this partition. */
+  /** Forwards a message to the partition that handles it for this agent. Returns false if that is this partition. */
   #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
     const { type, data, id } = message;
@@ -337,7 +345,7 @@ export class Workload implements Lifecycle {
     return true;
   }
 
-  /** The partition for a message, unless that is this one. */
+  /** The partition that handles a message, or undefined if that is this partition. */
   #elsewhere(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
     const { partition } = this;
     if (partition === undefined) return undefined;
@@ -377,7 +385,7 @@ export class Workload implements Lifecycle {
     this.#append(item, { is: 'ended', ...operationOf(operation), ...ending }, out);
   }
 
-  /** Applies what became of an approval request to an item that is not running. */
+  /** Applies the outcome of an approval request to an item that is not running. */
   applyApproval(item: Item, held: Held, context: Context, out: ColdEffects): void {
     this.#unsuspend(item);
     if (held === 'wait') {
@@ -387,7 +395,7 @@ export class Workload implements Lifecycle {
     else if (!this.recovery.decline(item, held, context, out)) this.recovery.giveUp(item, held, context, out);
   }
 
-  /** Starts a `call` or `callAll` with the arguments that the caller has staged. */
+  /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
   call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
     const { at, kind, name, type = name, concurrency, reserve } = request;
@@ -403,7 +411,7 @@ export class Workload implements Lifecycle {
     if (loop !== null) return this.endOperation(caller, operation, { error: failureOf(agent, type, loop) }, out);
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
-    // A request that is passed on keeps its sender, so that policies apply to the agent that asked.
+    // A request that the broker passes on to a shard keeps its sender, so that policies apply to the agent that made it.
     const { source, time } =
       request.to === undefined ? { source: this.sourceOf(caller.record.agent), time: now } : caller.message!;
     const about = {
@@ -438,7 +446,10 @@ export class Workload implements Lifecycle {
     for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
   }
 
-  /** Detaches the open callees of one call, or of all, and notes them in the step log. The caller of this cancels them. */
+  /**
+   * Detaches the open callees of the call `at`, or of all calls, and records them in the step log. Returns them so that they can
+   * be cancelled.
+   */
   leaveCalls(caller: Item, at: number | undefined, out: Effects): Item[] {
     const callees = this.calls.openCallees(caller.key, at);
     for (const callee of callees) this.#leave(caller, callee, out);
@@ -450,7 +461,7 @@ export class Workload implements Lifecycle {
     return `${this.options.address}/${FLOW_ROOM}/${agent}`;
   }
 
-  /** Queues the next deferred callee. False if that would deadlock, which fails the whole operation. */
+  /** Queues the next deferred callee. Returns false if that would deadlock, which fails the whole operation. */
   #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
     const callee = this.calls.get(caller.key, operation.at)?.nextDeferred();
     if (callee === undefined) return true;
@@ -466,14 +477,14 @@ export class Workload implements Lifecycle {
     record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id, record.placedWith);
     const ending = this.recovery.adopt(callee, context, out);
     if (ending !== undefined) {
-      record.deferred = true; // it is in no queue
+      record.deferred = true; // so that `finish` does not look for it in a queue
       this.finish(callee, ending, context, out);
     } else if (record.remote === undefined) this.items.save(this.enqueue(callee, context.now));
     else this.delegate(callee, out);
     return true;
   }
 
-  /** The message that the callee would wait for, if that in turn waits for the caller. */
+  /** Detects a deadlock. Describes the message that the callee would wait for, if that in turn waits for the caller. */
   #findBlocker(caller: Item, callee: Item): string | null {
     const firstInLane = (item: Item): Item | undefined => this.items.get(this.lineOf(item).first(this.laneOf(item)) ?? '');
     const first = firstInLane(callee);
@@ -519,7 +530,10 @@ export class Workload implements Lifecycle {
     this.items.append(caller, { is: 'left', at, index, id }, out);
   }
 
-  /** An operation that has succeeded is progress, which renews the item's attempts. */
+  /**
+   * Appends to the step log, and wakes the item if it can continue. A successful operation is progress, which renews the item's
+   * attempts.
+   */
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
     if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.record.before = item.failures;
@@ -528,7 +542,7 @@ export class Workload implements Lifecycle {
 
   // ---- the end of an item -------------------------------------------------------------------------------------------
 
-  /** Removes an item that is not running, cancels its open calls, and passes on how it ended. */
+  /** Removes an item that is not running, cancels its open calls, and reports how it ended. */
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     this.dropOperations(item, context, out);
     this.recovery.finished(item, ending, out);
@@ -541,7 +555,7 @@ export class Workload implements Lifecycle {
     this.cancellation.cancel(this.leaveCalls(item, undefined, out), context, out);
   }
 
-  /** `isRetained`: it may continue later, so its step log and its claim to its callees stay. */
+  /** Removes an item. With `isRetained` it may continue later, so its step log and its retained callees are kept. */
   remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void {
     this.#unsuspend(item);
     this.keyLimits.release(item, now, out);
@@ -565,7 +579,7 @@ export class Workload implements Lifecycle {
     out.put(EVENT_TABLE, eventKey((this.#events += 1)), event as Json);
   }
 
-  /** Tells whoever waits for the item how it ended, once. */
+  /** Reports how the item ended, once, to its caller, its stand-in, and the stored result and view. */
   passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type } = record;
@@ -613,12 +627,12 @@ export class Workload implements Lifecycle {
   }
 }
 
-/** Whether the item is in its agent's line. */
+/** Whether the item is in its agent's queue. */
 function isQueued({ record }: Item): boolean {
   return record.deferred === undefined && record.remote === undefined && record.delayed === undefined;
 }
 
-/** The options of what an item emits and calls. */
+/** The options that the item's emitted messages and calls inherit. */
 export function inheritedBy({ record: { priority } }: Item): InputOptions | undefined {
   return priority === undefined ? undefined : { priority };
 }
