@@ -1,7 +1,10 @@
 /**
- * One run of a handler against its step log. It matches the handler's operations with the log, ends each from there, and notices when
- * the handler can only wait. Results are handed over one at a time and in log order, with the microtasks drained in between, so that
- * parallel branches start their next operations in the same order in every run.
+ * Executes one run of a handler against its step log. It matches the handler's operations (steps, sleeps, signal waits and calls)
+ * with the log, settles each from its log entry, and suspends the run when the handler can only wait. Results are delivered one
+ * at a time and in log order, with the microtasks drained in between, so that parallel branches start their next operations in
+ * the same order in every run.
+ *
+ * Each operation has a position `at` in the log. Compensations (`ctx.onAbort`) have positions from `COMPENSATIONS` on.
  */
 import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { BranchInputs, type Swap } from './branch-inputs.ts';
@@ -26,14 +29,19 @@ import { SignalWaits } from './signal-waits.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 const AUDITED_WAITS_MAX = 8;
-/** How long stored results are held back while other parts of the handler may still be in I/O outside steps. */
+/**
+ * How long a stored result is held back while other parts of the handler may still be in I/O outside steps: waiting for the
+ * operation of an earlier result to start, or for a second operation with the same name.
+ */
 const PATIENCE_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
 
-/** The connection of a run to its actor. */
+/** The connection between a run and the flow actor. */
 export interface StepLink {
-  /** Resolves once the request is durable, and after the entries that it caused were received. `chars`: roughly its size. */
+  /**
+   * Resolves once the request is durable, and the log entries that it caused have been received. `chars` is its approximate size.
+   */
   request(request: StepRequest, chars: number): Promise<void>;
-  /** False once the actor has been loaded again, or another process may have taken it over. */
+  /** Returns false once the actor has been reloaded, or another process may have taken it over. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Calls back once the pending microtasks have run. */
   defer(callback: () => void): void;
@@ -41,15 +49,15 @@ export interface StepLink {
   follow(receive: (entry: StepEntry) => void): Promise<void> | null;
 }
 
-/** How a run ended. `lost`: its requests could not be stored. */
+/** How a run ended. `lost` means that its requests could not be stored. */
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
-  /** `failed`: the step or call whose failure the handler did not deal with. */
+  /** `failed` is the step or call whose failure the handler did not deal with. */
   | { readonly is: 'threw'; readonly error: unknown; readonly failed?: Ended | undefined; readonly isMismatch?: true }
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
-/** Thrown by a `Decode` for a signal with invalid data. The wait starts again. */
+/** Thrown when decoding a signal with invalid data. The wait then starts again. */
 export class InvalidSignal extends Error {}
 
 const ignore = (): void => {};
@@ -57,16 +65,18 @@ const NO_PARTS: readonly Json[] = [];
 
 export class Execution {
   readonly log: StepLog = new StepLog();
-  /** By position, in the order in which they were started. */
+  /** The operations of this run by position, in the order in which they were started. */
   readonly started: Map<number, Started> = new Map();
   lastStarted: Started | undefined;
-  /** The handler itself has returned or thrown. */
+  /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
-  /** The handler has done something since its suspension, so it cannot be continued. */
+  /**
+   * Whether the handler has done something since it was suspended, so that it must be replayed instead of continued in memory.
+   */
   isSpoiled = false;
   /** The number of results that the handler has received. */
   deliveries = 0;
-  /** The position of the last of them, or -1. */
+  /** The position of the operation whose result was delivered last, or -1. */
   lastEnded = -1;
   readonly #options: ExecutionOptions;
   #link: StepLink;
@@ -74,22 +84,22 @@ export class Execution {
   readonly #awaited = new Set<Started>();
   /** Operations that wait for their next attempt or for a budget. */
   readonly #paused = new Set<Started>();
-  /** Failed steps and calls after which the handler has started nothing. */
+  /** The failed steps and calls after which the handler has started nothing. */
   #lastFailures: Ended[] = [];
-  /** Set once the handler's operations only return what is stored. */
+  /** Set by `replay`: the handler's operations then return only stored results, and start nothing. */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
   readonly #order = new OperationOrder(this.log, this.started);
   readonly #signals: SignalWaits;
-  /** Only for a handler with parallel I/O outside steps. */
+  /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
   #inputs: BranchInputs | undefined;
-  /** Steps and calls that start once all stored ones have shown their inputs. */
+  /** New steps and calls that must wait until all stored ones have been checked for swapped inputs. */
   readonly #heldBack: Started[] = [];
-  /** Cancels the timer, or is null once it has ended. */
+  /** For each reason to hold back results: a function that cancels its timer, or null once the timer has expired. */
   readonly #patience = new Map<keyof typeof PATIENCE_MS, (() => void) | null>();
   /** The open operations that only their name identifies. */
   readonly #unlabelled = new Set<Started>();
   #open = 0;
-  /** Running steps and other work that keeps the handler from being suspended. */
+  /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busy = 0;
   #unanswered = 0;
   #isDelivering = false;
@@ -104,12 +114,15 @@ export class Execution {
     this.#signals = new SignalWaits(this, options, () => this.#scheduleTick());
   }
 
-  /** Nothing more is started or delivered. */
+  /** Whether the run has ended, so that nothing more is started or delivered. */
   get isOver(): boolean {
     return this.#end !== null;
   }
 
-  /** No step is running, which might depend on the handler going on. */
+  /**
+   * Whether the handler can be run again from the top now. A running step prevents that, because it might depend on the handler
+   * continuing.
+   */
   get canRestart(): boolean {
     return this.#options.canSuspend && this.#busy === 0;
   }
@@ -179,8 +192,8 @@ export class Execution {
   }
 
   /**
-   * Within `run`: calls a handler that gets what is stored and starts nothing. Resolves with how it ended, or with null once it waits
-   * for something new. `onCaughtUp` is called when it has received everything.
+   * Call within `run`. Replays a handler with only its stored results, starting nothing new. Resolves with how it ended, or with
+   * null once it waits for something new. `onCaughtUp` is called when it has received all stored results.
    */
   replay(handler: () => unknown, onCaughtUp: () => void): Promise<RunEnd | null> {
     return new Promise((resolve) => {
@@ -203,8 +216,8 @@ export class Execution {
   }
 
   /**
-   * Starts the handler's next operation, or the compensation at the position `compensation`. `begin` is called unless the log has it.
-   * `subject`: the function of a step, or the data of a call.
+   * Starts the handler's next operation, or the compensation at the position `compensation`. `begin` is called unless the log
+   * already has the operation. `subject` is the function of a step, or the data of a call.
    */
   start(
     kind: OperationKind,
@@ -251,7 +264,8 @@ export class Execution {
       reject: reject!,
       state: 'open',
     };
-    // V8 allocates a function literal that is assigned to a property in the old generation, where it would keep the whole run alive.
+    // Assign through a variable: V8 allocates a function literal that is assigned directly to a property in the old generation,
+    // where it would keep the whole run alive.
     const onAwait = (): void => this.#await(started);
     if (promise instanceof WaitPromise) promise.onAwait = onAwait;
     if (isReplayed && this.#replay!.isOver) return started;
@@ -281,7 +295,7 @@ export class Execution {
     return started;
   }
 
-  /** The handler is not suspended, and a failed attempt does not end, before the promise has settled. */
+  /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
   hold<T>(promise: Promise<T>): Promise<T> {
     const release = (): void => {
       this.#busy -= 1;
@@ -292,7 +306,7 @@ export class Execution {
     return promise;
   }
 
-  /** The run does not end before the request is durable. Resolves with whether it is. */
+  /** Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether the request became durable. */
   send(request: StepRequest, chars = 0): Promise<boolean> {
     const answered = (isDurable: boolean): boolean => {
       this.#unanswered -= 1;
@@ -317,7 +331,7 @@ export class Execution {
       error: asFinal(error as Error),
       failed: failed && { ...operationOf(failed), is: 'ended' },
     };
-    // A step that has run must not go unnoticed, even if the handler has ended meanwhile.
+    // Replace an ordinary failure that is not reported yet. Otherwise a retry would repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
     this.#stop(end);
   };
@@ -327,7 +341,7 @@ export class Execution {
     this.#stop({ is: 'threw', error });
   }
 
-  /** Fails the run if a stored result may belong to another open operation of the same name. */
+  /** Returns false, and fails the run, if a stored result may belong to another open operation of the same name. */
   #isDistinct(started: Started, isAfterIo: boolean): boolean {
     if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
     if (isAfterIo)
@@ -345,8 +359,9 @@ export class Execution {
   }
 
   /**
-   * Workers that share a queue take the same items only if they get their results in the stored order. And a result that only a name
-   * identifies waits to see whether a second operation of that name claims it.
+   * Whether to delay a stored result. If its operation has not started yet, later results wait for it, because workers that share
+   * a queue take the same items only if they get their results in the stored order. A result that only a name identifies waits in
+   * case a second operation with that name starts.
    */
   #holdsBack({ at, kind, branch }: Ended, started: Started | undefined): boolean {
     const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
@@ -390,7 +405,7 @@ export class Execution {
     if (restarts !== null) this.#restart(started);
   }
 
-  /** Runs the handler again from the top, so that no trace is left of a signal that it has taken back from a wait. */
+  /** Runs the handler again from the top, so that it no longer sees a signal that was taken back from one of its waits. */
   #restart(wait: Operation): void {
     this.isSpoiled = true;
     this.#stop({ is: 'suspended', outcome: { waiting: [operationOf(wait)], seen: -1 } });
@@ -403,7 +418,10 @@ export class Execution {
     this.#signals.review(started);
   }
 
-  /** It is not reported as a mismatch, because the plain retry of such a dead letter would repeat the finished steps. */
+  /**
+   * Fails the run if parallel branches have swapped their inputs. This is not reported as a mismatch, because a plain retry of a
+   * mismatched dead letter restarts it, which would repeat the finished steps.
+   */
   #failIfSwapped(started: Started, swap: Swap | null): void {
     if (swap === null) return;
     const problem =
@@ -438,7 +456,10 @@ export class Execution {
     this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
   }
 
-  /** A handler that is not in an operation is left to notice its signal, and keeps its slot until it has. */
+  /**
+   * Ends the run on abort if it has an open operation. Otherwise the handler has to notice its abort signal, and keeps its
+   * concurrency slot until it does.
+   */
   readonly #abort = (): void => {
     this.#signals.graph.turn(false);
     if (this.#open === 0 || this.#end !== null) return;
@@ -468,7 +489,7 @@ export class Execution {
   #changed(): void {
     const [end, finish] = [this.#end, this.#finish];
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
-    // Steps that run beside a failure are stored first, so that the next attempt does not repeat them.
+    // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     if (finish === null || this.#unanswered > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
     if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
@@ -481,8 +502,9 @@ export class Execution {
   }
 
   /**
-   * The next attempt runs the failed steps again, unless the handler has acted on their failure. Failed calls, and steps that must not
-   * be retried, start again only if the dead letter is retried.
+   * Tells the actor which failures ended the attempt, and returns whether there were any. The next attempt runs failed steps
+   * again, unless the handler has acted on their failure. Failed calls, and steps that must not be retried, start again only if
+   * the dead letter is retried.
    */
   #reportFailures(): boolean {
     const failures = this.#lastFailures.splice(0);
@@ -534,7 +556,7 @@ export class Execution {
     if (this.#open > 0 && this.#busy === 0) this.#replay!.done();
   }
 
-  /** Returns whether the handler has something to continue with. */
+  /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
   #deliverNext(): boolean {
     if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
     for (const entry of this.log.undelivered.values()) {
@@ -566,7 +588,7 @@ export class Execution {
     };
     const fail = (error: unknown): void => {
       if (entry.error !== undefined) return settle(started.reject, error);
-      // An earlier version of the handler accepted the signal, and has acted on it.
+      // An earlier version of the handler accepted the signal and acted on it, so the wait cannot start again.
       if (error instanceof InvalidSignal && this.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
       this.#isDelivering = false;
       if (!(error instanceof InvalidSignal)) return this.fail(error, started);

@@ -1,4 +1,7 @@
-/** The errors of handlers, and their stored form. */
+/**
+ * The errors of a flow's handlers: which ones are final (never retried), and how errors are converted to and from the form in
+ * which the step log stores them.
+ */
 import { types } from 'node:util';
 import { CancelledError, type Json, MessageFailedError, messageOf, setField, SkeinError } from '../../core/kernel/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
@@ -10,7 +13,7 @@ const FIELDS_MAX = 16;
 const FIELD_CHARS_MAX = 256;
 const CAUSES_MAX = 4;
 const RETRY_AFTER_MS_MAX = 1e13;
-/** By code, because an agent's module may have loaded another copy of this package. */
+/** Matched by code instead of class, because an agent's module may have loaded another copy of this package. */
 const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missing', 'blob-damaged', 'payload-too-large']);
 
 /**
@@ -31,7 +34,7 @@ export class NonRetryableError extends SkeinError {
 export class GiveUp extends NonRetryableError {
   override readonly name: string = 'GiveUp';
 
-  /** The two were one class, so every `NonRetryableError` is a `GiveUp`. */
+  /** `GiveUp` and `NonRetryableError` were once the same class, so every `NonRetryableError` is an `instanceof GiveUp`. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return this === GiveUp ? value instanceof NonRetryableError : super[Symbol.hasInstance](value);
   }
@@ -46,7 +49,7 @@ export class DeadlockError extends SkeinError {
   }
 }
 
-/** Errors that another attempt would only meet again. */
+/** Errors that were marked as final, because another attempt would fail in the same way. */
 const final = new WeakSet<object>();
 
 export function asFinal<E extends Error>(error: E): E {
@@ -65,10 +68,10 @@ export function isFinal(thrown: unknown): boolean {
   }
 }
 
-/** Errors of Skein's own storage in the function of one of its own steps. */
+/** Errors of Skein's own storage that occurred inside one of Skein's built-in steps. */
 const storageFailures = new WeakSet<object>();
 
-/** Such a step waits for the storage and runs again, without spending an attempt. */
+/** Marks an error so that its step waits for the storage and runs again, without using up an attempt. */
 export function asStorageFailure<E extends object>(error: E): E {
   storageFailures.add(error);
   return error;
@@ -92,7 +95,7 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     }
     const className = copiedClasses.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
-    // The message is at the top of the stack, and a long one would leave no room for the frames.
+    // The stack starts with the message. Shorten that first, or a long one would crowd out the frames.
     if (typeof thrown.stack === 'string') stored.stack = clip(thrown.stack.replace(thrown.message, (text) => clip(text, 1000)));
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
     if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
@@ -104,10 +107,12 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
   return stored;
 }
 
-/** The class names of the errors that copies stand for. */
+/** The original class name of each error that `errorFrom` has rebuilt. */
 const copiedClasses = new WeakMap<object, string>();
 
-/** The same in every run, so that a handler which inspects the error takes the same path again. */
+/**
+ * Rebuilds a stored error. The result is the same in every run, so that a handler which inspects it takes the same path again.
+ */
 export function errorFrom(stored: StoredError): Error {
   const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
   if (kind === 'cancelled') return asFinal(new CancelledError(message));
@@ -126,7 +131,10 @@ export function errorFrom(stored: StoredError): Error {
   return wasFinal === true ? asFinal(error) : error;
 }
 
-/** From `retryAfterMs`, or from the response headers where the common HTTP and model clients put them. */
+/**
+ * The retry delay that an error requests: its `retryAfterMs`, or the response headers where common HTTP and model clients put
+ * them.
+ */
 function requestedWaitMs(error: object): number | undefined {
   type Response = { readonly headers?: unknown };
   const given = error as Response & { retryAfterMs?: unknown; responseHeaders?: unknown; response?: Response };

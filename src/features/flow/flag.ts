@@ -82,7 +82,7 @@ export const aFlagValue: OptionRule = is.rule(
   (value) => typeof value === 'boolean' || Number.isFinite(value) || aString(value, '') === null,
 );
 
-/** By shape: the fleet's file may have loaded another copy of this package. */
+/** The rule for a flag. It checks the shape, because the fleet's file may have loaded another copy of this package. */
 export const aFlag: OptionRule = is.rule('a flag from defineFlag()', (value) => {
   const flag = (value ?? {}) as FeatureFlag;
   return aFlagName(flag.name, '') === null && aFlagValue(flag.default, '') === null && Object.isFrozen(flag);

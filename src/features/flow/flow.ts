@@ -1,4 +1,6 @@
-/** The options and the handle of a flow. */
+/**
+ * The public types of `openFlow`: its options, and the `Flow` handle through which a program sends messages and reads results.
+ */
 import type { host as own } from '../../core/contracts/index.ts';
 import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../core/protocol/index.ts';

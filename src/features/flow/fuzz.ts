@@ -1,7 +1,9 @@
 /**
- * Messages that the contracts of an agent allow and nobody thought of, one after the other with what it remembers of those before: what
- * makes it fail, or come to something else the second time, as the fewest messages that show it. The same seed is the same messages.
- * Nothing is said, kept or sent; an agent that asks outside would ask again and again.
+ * Fuzzes an agent's handler. Generates sequences of valid messages from its contracts, and runs each sequence in order with the
+ * state carried along. Reports exceptions and outcomes that differ on a second run, each shrunk to the fewest messages that
+ * reproduce it. The same seed gives the same messages.
+ *
+ * Nothing is emitted or stored, but a handler that calls external services really calls them, many times.
  */
 import {
   canonicalJson,
@@ -20,9 +22,9 @@ import type { FlowMessage, Said } from './core/index.ts';
 import { type Contract, isContract, sampleDocuments } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 
-const SAMPLES = 200; // of each contract
-const ROW_MAX = 12; // messages in a row, then the next one begins with nothing remembered
-const FINDINGS_MAX = 20; // of each agent
+const SAMPLES = 200; // sample documents for each contract
+const ROW_MAX = 12; // messages in one sequence; each sequence starts from the initial state
+const FINDINGS_MAX = 20; // for each agent
 const BEGAN = 1_800_000_000_000;
 
 export interface Fuzzed {
@@ -32,9 +34,9 @@ export interface Fuzzed {
 }
 
 export interface FuzzFinding {
-  /** What the agent threw, or that it is not the same twice. */
+  /** The first line of the error that the handler threw, or a note that it is not deterministic. */
   readonly what: string;
-  /** The last of them is the one at which it happens. */
+  /** The messages that reproduce the problem, which occurs at the last one. */
   readonly messages: readonly { readonly type: string; readonly data: Json }[];
   readonly times: number;
 }
@@ -90,7 +92,7 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
   return { agent: agent.plan.name, messages: done, findings: [...found.values()] };
 }
 
-/** Fields of several documents in one, where the contract takes that. */
+/** Mixes the fields of two random documents. Returns one of them unmixed if the contract rejects the mix. */
 function mixed(contract: Contract, documents: readonly Json[], random: Random): Json {
   const one = documents[random.below(documents.length)]!;
   const other = documents[random.below(documents.length)]!;
@@ -105,7 +107,7 @@ function isObject(value: Json): value is Readonly<Record<string, Json>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Null: it did all of them, and the same again. */
+/** Runs a sequence twice. Returns the error or the non-determinism that it shows, or null. */
 async function problemOf(agent: Agent, row: Row): Promise<string | null> {
   const first = await through(agent, row);
   if (first.threw !== null) return first.threw;
@@ -115,7 +117,10 @@ async function problemOf(agent: Agent, row: Row): Promise<string | null> {
     : 'the handler is not deterministic: its output or state differed on a second call; check for clock or random use';
 }
 
-/** A message that it gives up on purpose is done. */
+/**
+ * Runs the handler for each message, and returns the serialized outcomes or the first error. A non-retryable error is deliberate,
+ * and counts as an outcome.
+ */
 async function through(agent: Agent, row: Row): Promise<{ readonly said: string; readonly threw: string | null }> {
   let memory: Json = null;
   const said: Json[] = [];
@@ -136,7 +141,7 @@ async function through(agent: Agent, row: Row): Promise<{ readonly said: string;
   return { said: canonicalJson(said), threw: null };
 }
 
-/** Without what it does not take. */
+/** Shrinks a sequence by removing each message without which the problem still occurs. */
 async function shortest(agent: Agent, row: Row, what: string): Promise<Row> {
   let left = row;
   for (let at = 0; at < left.length;) {

@@ -1,13 +1,19 @@
-/** Whether a halt covers a running flow, from the scopes that its host has entered in the halt record. */
+/**
+ * Finds out from another process whether a halt covers a running flow. The flow's host lists its halt scopes in the state
+ * directory's halt record (`halt.db`).
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { haltedState } from '../../core/protocol/halt-levels.ts';
 import { HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
 
-/** `partly halted`: only some of its agents. */
+/** The level of the halt. `partly halted` means that it covers only some of the flow's agents. */
 export type FlowHalt = 'frozen' | 'reducing' | 'halted' | 'partly halted';
 
-/** `who` is a host as the record names it. Null also if the record cannot be read, which `skein status` reports by itself. */
+/**
+ * The halt that covers a host, which is named as in the halt record (`host <realm>/<name>`). Returns null if there is none, or if
+ * the record cannot be read, which `skein status` reports separately.
+ */
 export function haltOf(home: string, who: string): FlowHalt | null {
   const path = join(home, 'halt.db');
   if (!existsSync(path)) return null;

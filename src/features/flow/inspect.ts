@@ -1,6 +1,7 @@
 /**
- * Flows as a person at a terminal has them: how each one does, by what its host made durable, whether its program runs or not; and what a
- * person decides about a next edition. While a program has the flow open it is told; else its records say so when it opens again.
+ * Inspects flows from another process, for the CLI. Reads each flow's status from its store, whether or not the flow is running,
+ * and promotes or rolls back a canary. A running flow receives that decision as a command. For a stopped flow it is written to
+ * the store, and applies when the flow next opens.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -21,20 +22,23 @@ export const FLOW_REALM = 'flow';
 
 export interface FlowReading {
   readonly name: string;
-  /** The process that has it open; null = nobody has. */
+  /** The id of the process that has the flow open, or null if none has. */
   readonly pid: number | null;
   /** Null if no halt covers it, or if it is not running. */
   readonly halt: FlowHalt | null;
   /** Host time of the last commit. */
   readonly asOf: number;
   readonly status: FlowStatus;
-  /** Dead letters that nobody settled, by agent. */
+  /** The number of dead letters that were neither retried nor dropped, by agent. */
   readonly letters: Readonly<Record<string, number>>;
 }
 
 const TABLES = [...STATUS_TABLES.map((table) => [FLOW_ROOM, table] as const), [hosts.HOST_ROOM, hosts.DEAD_TABLE] as const];
 
-/** `home`: the one that was given to `openFlow`. By name; of hosts that cannot be read it says why. */
+/**
+ * Reads all flows of the state directory `home`, sorted by name. `unreadable` has an error message for each store that cannot be
+ * read.
+ */
 export function readFlows(home: string): { readonly flows: readonly FlowReading[]; readonly unreadable: readonly string[] } {
   const directory = join(home, 'hosts');
   const flows: FlowReading[] = [];
@@ -51,7 +55,7 @@ export function readFlows(home: string): { readonly flows: readonly FlowReading[
   return { flows: flows.toSorted((a, b) => (a.name < b.name ? -1 : 1)), unreadable };
 }
 
-/** Null where it was never opened. Throws `StoreError`. */
+/** Returns null if the flow was never opened. Throws `StoreError`. */
 function readFlow(home: string, store: string): FlowReading | null {
   const { records, owner: pid, asOf } = readStore(store, TABLES);
   const own = records.filter(({ room }) => room === FLOW_ROOM).map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
@@ -71,9 +75,10 @@ function storeOf(home: string, name: string): string {
   return join(home, 'hosts', basename(hostAddress(FLOW_REALM, name)), 'store.db');
 }
 
-/** live: it holds from now on. noted: from when the flow is opened again. */
+/** When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`). */
 export type EditionDecided = 'live' | 'noted';
 
+/** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
 export async function decideEdition(
   home: string,
   name: string,

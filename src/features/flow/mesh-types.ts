@@ -1,4 +1,8 @@
-/** The options and results of a mesh's operations, which a handler's context shares with `FleetMesh`. */
+/**
+ * The options and results of a mesh's operations, which a handler's context shares with `FleetMesh`. In an action, many members
+ * (acting agents) prepare, and then commit together at a target time if a quorum is prepared. A cascade is a series of actions,
+ * and a gather collects answers from many agents.
+ */
 import type { GatherOptions } from '../../platform/gather-types.ts';
 
 /** Chooses among the members that handle a contract. Default: all of them. */
@@ -21,11 +25,17 @@ export interface ActOptions extends MemberSelector {
   readonly timeoutMs?: number;
   /** The time that is allowed for stalls between the decision and the target time, in milliseconds. Default: 100. */
   readonly marginMs?: number;
-  /** In a cluster, only the members of one node, which then needs no root: this node, or the one that a client asks. Default: false. */
+  /**
+   * In a cluster, invites only the members of one node, so that no coordinator across nodes is needed. That is this node, or the
+   * one that a client asks. Default: false.
+   */
   readonly local?: boolean;
   /** From 0 (background) to 3 (critical). With it, the action obeys circuit breakers and degraded modes. Default: it ignores both. */
   readonly priority?: 0 | 1 | 2 | 3;
-  /** Who confirmed the action, as a severely degraded mesh requires. It is recorded with the decision, and not verified. */
+  /**
+   * The person who confirmed the action, as a severely degraded mesh requires. The name is recorded with the decision, and not
+   * verified.
+   */
   readonly approvedBy?: string;
   /** With `exceptions`, the result lists only the members that did not follow the decision in time. Default: `all`. */
   readonly outcomes?: 'all' | 'exceptions';
@@ -43,7 +53,7 @@ export interface ActResult {
   readonly type: string;
   /** `commit` if a quorum was prepared in time. */
   readonly decision: 'commit' | 'abort';
-  /** Why it was decided so. */
+  /** The reason for the decision. */
   readonly reason: string;
   /** The target time in milliseconds since the epoch. Null if the operation was aborted before it had one. */
   readonly at: number | null;
@@ -112,7 +122,7 @@ export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outco
 
 /** One action of a cascade. */
 export interface CascadePhase {
-  /** Whom it was for, such as `sectors` or `class D`. */
+  /** The group of members that it was for, such as `sectors` or `class D`. */
   readonly name: string;
   /** Whether a quorum of its members committed. */
   readonly reached: boolean;
@@ -122,7 +132,7 @@ export interface CascadePhase {
 
 /** How a cascade ended. */
 export interface CascadeResult {
-  /** Whether it had members, every phase reached its quorum, and nobody was skipped. */
+  /** Whether it had members, every phase reached its quorum, and no member was skipped. */
   readonly completed: boolean;
   /** The phases that had members and ran, in order. */
   readonly phases: readonly CascadePhase[];

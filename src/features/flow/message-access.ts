@@ -8,7 +8,7 @@ import type { ApprovalDecision, Attributes, MessageWait, StoredError } from './c
 
 export type MessagePhase = 'delayed' | 'queued' | 'running' | 'waiting' | 'completed' | 'failed' | 'cancelled';
 
-/** One message at one agent. It is JSON. */
+/** The state of one message at one agent. It can be serialized as JSON. */
 export interface MessagePart {
   readonly id: string;
   readonly agent: string;
@@ -17,7 +17,7 @@ export interface MessagePart {
   readonly state: MessagePhase;
   readonly isOffered: boolean;
   readonly waitsFor: readonly MessageWait[];
-  /** False if it only points to the partition that handles the message. */
+  /** False if this record only points to another partition, which handles the message and has the details. */
   readonly isComplete: boolean;
   /** The partition that has its stream and its waits. */
   readonly partition?: number | undefined;
@@ -37,7 +37,7 @@ export interface StreamCursor extends PartAddress {
   readonly after: number;
 }
 
-/** The JSON texts of the batches that follow a cursor. Empty if none does and the item is not open. */
+/** The JSON texts of the batches that follow a cursor. Empty if there are none and the agent has finished the message. */
 export type StreamPage = readonly string[];
 
 export interface AttributeQuery {
@@ -49,15 +49,17 @@ export interface AttributeQuery {
 }
 
 export interface MessageAccess {
-  /** Of the message with this id or chosen id. Empty if it is unknown. */
+  /** The parts of the message with this id or chosen id. Empty if the message is unknown. */
   parts(id: string): Promise<readonly MessagePart[]>;
-  /** Positions in the form `<age>/<id>/<agent>`, in ascending order. */
+  /**
+   * Searches the attribute index. Returns positions in the form `<age>/<id>/<agent>`, in ascending order, which is newest first.
+   */
   search(query: AttributeQuery): Promise<readonly string[]>;
-  /** Null if it was stopped first. */
+  /** Waits for the next batches of a stream. Resolves with null if `stop` is stopped first. */
   read(cursor: StreamCursor, stop: Stop): Promise<StreamPage | null>;
   /** Delivers a signal only to a wait that has begun. `data` is the result of `encodeValue`, and `key` makes a repeat harmless. */
   deliver(to: PartAddress, name: string, data: Json, key: string): Promise<boolean>;
-  /** The request with this id, or all. */
+  /** The waiting approval request with this id, or all of them if `id` is null. */
   approvals(id: string | null): Promise<readonly ApprovalRequest[]>;
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
 }
@@ -65,7 +67,10 @@ export interface MessageAccess {
 /** The methods that take one request each when they are called in another process. */
 export type SingleRequest = Exclude<keyof MessageAccess, 'read'>;
 
-/** `replaces`: a poll that ends at once, because this one has taken over its cursors. */
+/**
+ * A call from another process. A `read` is a long poll, and `replaces` names an earlier poll that ends at once because this one
+ * takes over its cursors.
+ */
 export type AccessRequest = { readonly op: 'message' } & (
   | { readonly method: SingleRequest; readonly args: readonly unknown[] }
   | {
@@ -76,12 +81,12 @@ export type AccessRequest = { readonly op: 'message' } & (
     }
 );
 
-/** Ends the waits of many reads at once. An `AbortSignal` takes quadratic time for a thousand listeners. */
+/** Ends the waits of many reads at once. It replaces an `AbortSignal`, which takes quadratic time with thousands of listeners. */
 export class Stop {
   isStopped = false;
   readonly #waiters = new Set<() => void>();
 
-  /** Resolves when it is stopped, or when the function that it adds to `others` is called. */
+  /** Adds a wake-up function to `others`. Resolves when that function is called, or on `stop`. */
   wait(others: Set<() => void>): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
