@@ -1,4 +1,7 @@
-/** The methods that address and observe a message, on any `MessageAccess`. */
+/**
+ * Implements `describe`, `find`, `stream`, `callback`, `approve` and `reject` on top of a `MessageAccess`, so that an embedded
+ * flow, a cluster and a remote client share them.
+ */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, InvalidOptionError, is, isId, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
@@ -11,7 +14,7 @@ import type { MessageStream, StreamOptions } from './stream-events.ts';
 import { openStream, unknownMessage } from './stream-reader.ts';
 import { encodeValue } from './values.ts';
 
-/** In the order in which they decide the state of a message that several agents receive. */
+/** In order of precedence: a message that several agents receive has the first of these states that it has at any agent. */
 const PHASES: readonly MessagePhase[] = ['running', 'waiting', 'queued', 'delayed', 'failed', 'cancelled', 'completed'];
 const FIND_LIMIT = 50;
 const FIND_SCAN_MAX = 2_000;
@@ -29,7 +32,9 @@ export interface MessageInfo {
   readonly state: MessagePhase;
   /** The last value of `ctx.setStatus`, or null. */
   readonly status: unknown;
-  /** Those of `send`, with the changes of `ctx.setAttributes`. */
+  /**
+   * What `describe` and `find` return. It covers the agents that received the message, but not the messages that they emitted.
+   */
   readonly attributes: Attributes;
   /** What it waits for at present. */
   readonly waitsFor: readonly MessageWait[];
@@ -45,7 +50,7 @@ export interface FindOptions {
   readonly state?: MessagePhase | undefined;
   /** The most messages to return: 1 to 1,000. Default: 50. */
   readonly limit?: number | undefined;
-  /** The `next` of the page before. */
+  /** The `next` of the previous page. */
   readonly cursor?: string | undefined;
 }
 
@@ -67,7 +72,7 @@ export interface DecideOptions {
   readonly key?: string | undefined;
 }
 
-/** Addresses and observes messages. An `id` is the one that `send` returned, or the one that it was given. */
+/** Addresses and observes messages. An `id` is the one that `send` returned, or the one that the sender chose. */
 export interface MessageMethods {
   /**
    * The state, status and attributes of a message, also while its handler runs or waits.
@@ -100,7 +105,7 @@ export interface MessageMethods {
   reject(approvalId: string, options?: DecideOptions): Promise<void>;
 }
 
-/** `signer` opens the key in a file, or the default one. */
+/** Builds the methods. `signer` opens the operator key in a file, or the default key for null. */
 export function messageMethods(
   access: MessageAccess,
   signer: (file: string | null) => Operator | Promise<Operator>,
@@ -132,8 +137,8 @@ export function messageMethods(
 }
 
 /**
- * Calls `use` with the message's own id. A chosen id can look like one, so it is looked up if `use` finds nothing under such an id.
- * `resolve` gives null for a chosen id that is unknown.
+ * Calls `use` with the message's own id. An id that the sender chose can look like an own id, so if `use` finds nothing,
+ * `resolve` looks `given` up as a chosen id. `resolve` returns null if it is unknown.
  */
 export async function withMessageId<T>(
   given: string,
@@ -210,7 +215,10 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
   return { messages, next };
 }
 
-/** It looks before it sends, so that a stranger's guess is not stored. */
+/**
+ * Completes a callback. It checks that a handler waits for the token before it sends anything, so that a guessed token is never
+ * stored.
+ */
 async function callback(access: MessageAccess, token: string, data: unknown = null): Promise<boolean> {
   checkArgument('callback', 'token', token, is.string);
   const value: Json = encodeValue(data, 'the data of the callback');

@@ -1,4 +1,7 @@
-/** Reads what one flow knows of a message, open or finished, and searches its attributes. */
+/**
+ * Reads what one flow knows of a message, open or finished, and searches its attributes. A part is the state of the message at
+ * one agent.
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import {
   ATTRIBUTE_TABLE,
@@ -14,7 +17,7 @@ import {
 import type { AttributeQuery, MessagePart } from './message-access.ts';
 import { type FlowPort, readAll } from './port.ts';
 
-/** The open items are asked for first, so that one which ends meanwhile is found among the records. */
+/** Asks for the open parts before reading the stored ones, so that a part which ends meanwhile is found among the records. */
 export async function readParts(port: FlowPort, id: string): Promise<MessagePart[]> {
   const open = (await port.ask(FLOW_ROOM, { ask: 'parts', id })) as readonly OpenPart[];
   const byAgent = async (table: string): Promise<Map<string, Json>> =>

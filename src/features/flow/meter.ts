@@ -1,4 +1,7 @@
-/** What the handler of a metered agent can do beyond its context. Such an agent pays for work that outlives an attempt. */
+/**
+ * Extra operations for the handler of a metered agent. Such an agent, like the coding agent, pays for long-running work that
+ * outlives an attempt, so it commits its spending and its state while it runs.
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowAgent, Reservation, Spend } from './core/index.ts';
@@ -6,11 +9,12 @@ import type { FlowAgent, Reservation, Spend } from './core/index.ts';
 export interface Meter {
   /** False in a simulation, and with generated inputs. */
   readonly isReal: boolean;
-  /** What the running step has reserved; null if no budget in dollars covers the agent. */
+  /** What the running step has reserved, or null if no budget in dollars covers the agent. */
   reservation(): Promise<Reservation | null>;
   /**
-   * Commits the state of the ordering key, a spending and ledger entries at once and together, also while the message is being
-   * cancelled. A later attempt starts with this state, so only steps may depend on it. Rejects if it could not be stored.
+   * Commits the state of the ordering key, an amount spent and ledger entries, immediately and in one transaction, even while the
+   * message is being cancelled. A later attempt starts with this state, so only code inside steps may depend on it. Rejects if
+   * the commit fails.
    */
   checkpoint(state: unknown, spend: Spend, notes: readonly Readonly<Record<string, Json>>[]): Promise<void>;
 }
@@ -26,10 +30,13 @@ export interface NodeUpkeep {
   send(contract: Contract, data: unknown, idempotencyKey: string): Promise<unknown>;
 }
 
-/** By context. */
+/** The `Meter` of a run, by its handler's context object. */
 export const meters: WeakMap<object, Meter> = new WeakMap();
 
-/** Only the steps of this agent that `reserve` wait for a budget, and they get less than they ask for if less is left. */
+/**
+ * Marks an agent as metered. A budget then does not pause it. Only its steps that `reserve` wait, and they get less than they ask
+ * for if less is left.
+ */
 export function metered<A extends { readonly plan: FlowAgent }>(agent: A): A {
   Object.assign(agent.plan, { isMetered: true });
   return agent;

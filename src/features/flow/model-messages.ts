@@ -20,7 +20,7 @@ export function roleOf(item: unknown): ModelMessage['role'] {
   return /_(?:result|output)$/.test(String(type)) ? 'tool' : 'assistant';
 }
 
-/** Takes a message, an item, a part of either, or a list of those. */
+/** Converts a message, a response item, a part of either, or a list of those, into parts for display. */
 export function modelParts(item: unknown): ModelPart[] {
   if (typeof item === 'string') return item === '' ? [] : [{ type: 'text', text: item }];
   if (Array.isArray(item)) return item.flatMap(modelParts);
@@ -48,7 +48,7 @@ export function modelParts(item: unknown): ModelPart[] {
   return modelParts(inner).map((part) => (type === 'reasoning' && part.type === 'text' ? { ...part, type } : part));
 }
 
-/** Arguments and results may come as JSON text. */
+/** Parses a tool's arguments or result if they are JSON text. */
 export function parseToolValue(value: unknown): unknown {
   try {
     return typeof value === 'string' && /^\s*[[{]/.test(value) ? JSON.parse(value) : (value ?? null);

@@ -1,10 +1,15 @@
-/** Stands in for the actor when a handler runs without a host: in a replay, or with generated inputs. Nothing is stored. */
+/**
+ * Replaces the flow actor and the blob store when a handler runs without a host: in a replay, or with generated inputs. Nothing
+ * is stored.
+ */
 import { sha256Hex, StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StepEntry } from './core/index.ts';
 import type { StepLink } from './execution.ts';
 
-/** Plays back `entries`. After them, steps that ran are acknowledged, waits end at once, and calls fail. */
+/**
+ * A link that plays back the step log `entries`. After them, steps that ran are acknowledged, waits end at once, and calls fail.
+ */
 export function offlineLink(entries: readonly StepEntry[]): StepLink {
   let receive: (entry: StepEntry) => void = () => {};
   return {
@@ -33,7 +38,7 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
   };
 }
 
-/** Reads through to `stored`, and keeps what is put in memory. */
+/** A blob store that reads through to `stored`, and keeps new blobs in memory. */
 export function offlineBlobs(stored: Pick<Blobs, 'get'> | undefined): Blobs {
   const kept = new Map<string, Buffer>();
   return {

@@ -1,4 +1,7 @@
-/** Tests the open messages of a stored flow against new code: each handler is replayed as far as it has come, and starts nothing. */
+/**
+ * Checks whether the unfinished messages of a stored flow can continue under new code. Each handler is replayed through its
+ * stored steps, and starts no new operation.
+ */
 import { type Json, messageOf } from '../../core/kernel/index.ts';
 import type { StoreQuery } from '../../core/ports/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
@@ -31,7 +34,7 @@ export interface RecordReader {
 }
 
 export interface OpenMessageStore extends RecordReader {
-  /** `<realm>/<host>`, with which its idempotency keys start. */
+  /** `<realm>/<host>`, the prefix of the flow's idempotency keys. */
   readonly host: string;
   readonly blobs: Pick<Blobs, 'get'>;
 }
@@ -55,7 +58,10 @@ export interface OpenMessagesChecked {
 
 type Services = Pick<RunIo, 'extendContext' | 'systemOutputs'>;
 
-/** `isWhole`: `agents` are all that the flow will have, so a message of another one would keep it from opening. */
+/**
+ * Checks every open message. With `hasAllAgents`, `agents` are all that the flow will have, so a message of any other agent is a
+ * failure: it would keep the flow from opening.
+ */
 export async function checkOpenMessages(
   store: OpenMessageStore,
   agents: readonly Agent[],

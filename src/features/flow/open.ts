@@ -83,7 +83,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
   given: FlowOptions<O>,
   internals: FlowInternals & HostInternals,
 ): Promise<Flow<O[number]>> {
-  // Earlier releases passed the other options of `openHost` on without declaring them; it checks them.
+  // Earlier releases passed further options on to `openHost` without declaring them. They are still accepted, and `openHost`
+  // checks them.
   checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
@@ -153,7 +154,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
       onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
       wrapGate(gate, home) {
-        // The first call that knows the state directory, which is a temporary one without `home`.
+        // This is the first callback that knows the state directory, which is a temporary one if `home` is not set.
         blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
         stateDirectory = home;
         return approvals.wrapGate(gate, home);
@@ -229,7 +230,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
           ));
         if (!isIdle) unfinished = await client.running();
       } catch (error) {
-        if (!(error instanceof ClosedError)) throw error; // `close` has cut it short
+        if (!(error instanceof ClosedError)) throw error; // `close` has interrupted the drain
       } finally {
         await close();
       }
@@ -240,7 +241,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
   return flow as Flow;
 }
 
-/** The messages of a flow in this process. */
+/** The `MessageAccess` of a flow in this process. */
 export function accessOf(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
   return {
     ...client.access,
@@ -248,7 +249,7 @@ export function accessOf(client: FlowClient, approvals: Flow['approvals']): Mess
   };
 }
 
-/** Whether the work finished in time. */
+/** Resolves with whether the work finished within `ms` milliseconds. */
 async function within(ms: number, work: Promise<void>): Promise<boolean> {
   const { promise: late, resolve } = Promise.withResolvers<boolean>();
   const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(resolve, ms, false);

@@ -1,20 +1,24 @@
 /**
- * Finds the position in the step log of each operation that a handler starts. Usually that is the next one. I/O outside steps lets
- * parallel code start its operations in another order in each run, so each is stored with a label (`branch`) that identifies it:
+ * Finds the position in the step log of each operation (a step, sleep, signal wait or call) that a handler starts. Usually that
+ * is the next position. I/O outside steps lets parallel code start its operations in a different order in each run, so each is
+ * stored with a label (`branch`) that identifies it:
  *
  * - `2.0`: its indexes in the `Promise.all` calls that wait for it.
- * - `?3`: it began after such I/O, in code that the handler is not visibly awaiting, and is the fourth of its name.
- * - `+3`: the fourth of its name, after an operation with a `?` label.
+ * - `?3`: it began after such I/O, in code that the handler is not visibly awaiting, and is the fourth with its name.
+ * - `+3`: it is the fourth with its name, and follows an operation with a `?` label.
  */
 import { afterMicrotasks } from './call-sites.ts';
 import { isNumbered, type Logged, type Operation, type OperationKind, type StepLog } from './core/index.ts';
 
 export interface Placed extends Operation {
-  /** It is the first since I/O outside steps. */
+  /** Whether it is the first operation since I/O outside steps. */
   readonly isAfterIo: boolean;
-  /** Only its name tells it from others, in this run or in the one that stored it. */
+  /** Whether only its name distinguishes it from other operations, in this run or in the run that stored it. */
   readonly isUncertain: boolean;
-  /** Its branch of a `Promise.all` has done such I/O, so it may have taken another item of a shared queue than in an earlier run. */
+  /**
+   * Whether its branch of a `Promise.all` has done I/O outside steps, so that it may have taken a different item from a shared
+   * queue than in an earlier run.
+   */
   readonly isUnsteady?: boolean;
 }
 
@@ -40,14 +44,17 @@ export class OperationOrder {
     return this.#next;
   }
 
-  /** The handler is about to run. What it starts before the microtasks have run is in the same order in every run. */
+  /**
+   * Call just before the handler runs or continues. The operations that it starts until the microtasks are drained have the same
+   * order in every run.
+   */
   beginTurn(): void {
     if (this.#isInTurn) return;
     this.#isInTurn = true;
     afterMicrotasks(this.#endTurn);
   }
 
-  /** `indexes`: see `currentBranch`. */
+  /** Assigns a position and a label to an operation. `indexes` is the result of `currentBranch`. */
   place(kind: OperationKind, name: string, indexes: string | null): Placed {
     const isAfterIo = !this.#isInTurn;
     this.beginTurn();

@@ -1,4 +1,7 @@
-/** The durable operations of a handler's context: steps, sleeps, signals and calls. They check and copy what the handler passes. */
+/**
+ * Implements the durable operations of a handler's context: steps, sleeps, signals and calls. Each validates and copies its
+ * arguments, and then starts through `Execution`, which returns the stored result on a replay.
+ */
 import {
   canonicalJson,
   checkArgument,
@@ -54,7 +57,7 @@ const NO_OPTIONS: StepOptions = {};
 
 type When = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
-/** The waits for one signal that have the same rank. */
+/** The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank. */
 interface WaitGroup {
   readonly rank: number;
   open: Started[];
@@ -70,7 +73,7 @@ export class Operations {
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
   readonly #compensations: { readonly name: string; readonly run: StepFunction; readonly options: StepOptions }[] = [];
   readonly #patches = new Map<string, boolean>();
-  /** By the name of the signal. */
+  /** The newest group of waits, by the name of the signal. */
   readonly #waitGroups = new Map<string, WaitGroup>();
 
   constructor(options: Omit<StepRunnerOptions, 'sleep'>) {
@@ -95,7 +98,9 @@ export class Operations {
       await this.steps.start(name, run, options, COMPENSATIONS + index);
   }
 
-  /** `isRecorded`: the message has ended, so a marker that is missing was never set. */
+  /**
+   * Implements `ctx.patched`. `isRecorded` is set when a finished message is replayed, so a marker that is missing was never set.
+   */
   patched(name: string, isRecorded: boolean): boolean {
     const { execution } = this.#options;
     this.steps.refuseInStep('patched');
@@ -173,7 +178,7 @@ export class Operations {
     });
   }
 
-  /** It is stored like a step whose result is the id. */
+  /** Implements `ctx.start`. It is stored like a step whose result is the id of the new message. */
   start(contract: Contract, data: unknown, given: DeliveryOptions | undefined): Promise<unknown> {
     const { execution, environment } = this.#options;
     this.#checkCall('start', contract);
@@ -189,7 +194,10 @@ export class Operations {
     return execution.start('step', `start ${type}`, begin, ({ value }) => ({ id: JSON.parse(value as string) as string }), copy);
   }
 
-  /** It is a call of the system agent for tools, which is made only if a policy or the caller wants it held or denied. */
+  /**
+   * Implements `ctx.authorize`. If a policy objects or the handler asks for approval, it calls the system agent for tools, whose
+   * start passes the policy gate. Otherwise it only stores the permission.
+   */
   authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
     this.steps.refuseInStep('authorize');
@@ -229,7 +237,10 @@ export class Operations {
     };
   }
 
-  /** A new wait goes before those that the handler was awaiting when something else ended: it has probably given them up. */
+  /**
+   * The group for a new wait. It outranks the waits that the handler was awaiting when another operation ended, because those
+   * have probably lost a race.
+   */
   #waitGroup(name: string): WaitGroup {
     const group = this.#waitGroups.get(name) ?? { rank: 0, open: [] };
     const { deliveries } = this.#options.execution;
@@ -241,7 +252,7 @@ export class Operations {
     return next;
   }
 
-  /** A wait that starts again keeps its deadline. */
+  /** Starts a sleep or a signal wait. A wait that starts again keeps its deadline. */
   #wait(kind: 'sleep' | 'signal', name: string, when: () => When, decode: (ending: Ending) => unknown): Promise<unknown> {
     const { execution } = this.#options;
     const begin: Begin = async (operation, logged) => {
@@ -268,7 +279,7 @@ export class Operations {
     const { execution, environment } = this.#options;
     const what = `the ${contract.type} of a call`;
     const copies = Array.from(list, (data) => acceptPayload(data, what, contract));
-    // An operation of the mesh is known by what it does.
+    // A call of the mesh is named after its action or gather, instead of the wrapping contract.
     const inner =
       contract.type === MESH_TYPE
         ? (copies[0] as unknown as {
@@ -281,7 +292,7 @@ export class Operations {
     const begin: Begin = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
-      // A call that is made again leaves out the results that it has, and continues the callees that it had.
+      // A repeated call skips the results that it already has, and continues the callees that had failed or were cancelled.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined;
       const staged: Json[] = [];
       for (const [index, copy] of copies.entries()) {
@@ -320,7 +331,7 @@ export class Operations {
   }
 }
 
-/** Splits a list into parts that each fit into one message. */
+/** Splits a list into parts that each fit into one request to the actor. */
 export function partsOf(list: readonly Json[]): { readonly part: Json[]; chars: number }[] {
   const parts: { readonly part: Json[]; chars: number }[] = [];
   for (const value of list) {
@@ -336,12 +347,12 @@ export function partsOf(list: readonly Json[]): { readonly part: Json[]; chars: 
   return parts;
 }
 
-/** 64 hexadecimal digits that depend only on the key and the number of the draw. */
+/** Deterministic random data: 64 hexadecimal digits that depend only on the key and the number of the draw. */
 export function draw(idempotencyKey: string, number: number): string {
   return sha256Hex(`${idempotencyKey} ${number}`);
 }
 
-/** Null for no limit. */
+/** Rounds a duration up to whole milliseconds. Returns null if it is so long that it counts as no limit. */
 function waitMs(ms: number): number | null {
   return ms > WAIT_MS_MAX ? null : Math.max(0, Math.ceil(ms));
 }

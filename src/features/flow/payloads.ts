@@ -1,6 +1,7 @@
 /**
- * Moves the large parts of a value to a blob and back. The stored form of a small value is the value itself. That of a large one
- * keeps its small fields in place, so that ordering keys, policies and operators can read them, and names one blob with the rest.
+ * Moves the large parts of a message, result or state to a blob and back. The stored form of a small value is the value itself.
+ * The stored form of a large value keeps its small fields inline, so that ordering keys, policies and operators can read them,
+ * and refers to one blob with the rest.
  */
 import {
   canonicalJson,
@@ -18,11 +19,11 @@ import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
 export { blobOf } from '../../core/protocol/index.ts';
 
-/** Above this, a blob's two flushes cost less than the copies in records, journal and memory. */
+/** Above this size, the two disk flushes of a blob cost less than the copies in records, journal and memory. */
 const INLINE_CHARS_MAX = 64 * 1024;
 /** The policy gate has to block while it reads a blob, so gated messages stay inline for as long as a record can hold them. */
 const GATED_CHARS_MAX = 200_000;
-/** The small fields that stay beside a blob. */
+/** The total size of the small fields that stay inline beside a blob. */
 const KEPT_CHARS_MAX = 2048;
 /** Below the limits of a message, with room for the envelope around the value. */
 const INLINE_DEPTH_MAX = 56;
@@ -31,7 +32,7 @@ const INLINE_KEYS_MAX = 1000;
 type Fields = Readonly<Record<string, Json>>;
 type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
 
-/** A value to store. With its contract, the fields that are its keys stay inline. */
+/** A value to store. `what` describes it in errors. The fields that its contract uses as keys stay inline. */
 interface Payload {
   readonly value: Json;
   readonly what: string;
@@ -65,7 +66,7 @@ export async function storePayload(blobs: Blobs, value: Json, what: string, cont
 }
 
 /**
- * The value of a stored form, as a copy that the caller may change.
+ * Loads the value of a stored form, as a copy that the caller may change.
  *
  * @throws StorageError with the code `blob-missing` or `blob-damaged`.
  */
@@ -114,7 +115,10 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
   return { ...kept, [BLOB_FIELD]: { sha256, bytes } };
 }
 
-/** Keeps the smallest fields while there is room, and then the small fields of the objects among the others. */
+/**
+ * Splits an object into inline and moved fields. It keeps `keys`, then the smallest fields while `space` lasts, and then the
+ * small fields of nested objects.
+ */
 function split(object: Fields, keys: readonly string[], room: { left: number }, depth = 0): { kept: Fields; moved: Fields } {
   const kept: Record<string, Json> = {};
   const moved: Record<string, Json> = {};
@@ -122,7 +126,7 @@ function split(object: Fields, keys: readonly string[], room: { left: number }, 
     const chars = key !== BLOB_FIELD && fits(value, KEPT_CHARS_MAX, depth + 1) ? JSON.stringify([key, value]).length : Infinity;
     return { key, value, chars };
   });
-  // By name among equals, so that equal values are split alike and share their blob.
+  // Fields of equal size are sorted by name, so that equal values are split alike and share their blob.
   for (const { key, value, chars } of sized.toSorted((a, b) => a.chars - b.chars || (a.key < b.key ? -1 : 1))) {
     const nameChars = JSON.stringify(key).length + 4;
     if (keys.includes(key)) setField(kept, key, value);
@@ -139,7 +143,7 @@ function split(object: Fields, keys: readonly string[], room: { left: number }, 
   return { kept, moved };
 }
 
-/** Inline fields win, because a policy may have lowered one. */
+/** Merges the two halves of a value. Inline fields win, because a policy may have trimmed one. */
 function merge(moved: Fields, kept: Fields): Fields {
   const whole = { ...moved };
   for (const [key, value] of Object.entries(kept)) {
@@ -152,11 +156,14 @@ function merge(moved: Fields, kept: Fields): Fields {
 /** Whether a message can carry the value in at most `charsMax` characters. */
 function fits(value: Json, charsMax: number, depth = 0): boolean {
   const least = charsAtLeast(value, charsMax, depth);
-  // An escape takes 6 characters for one, and a number at most 25.
+  // Skip the exact check if the worst case fits: an escape takes 6 characters for one, and a number at most 25.
   return least <= charsMax && (least * 25 <= charsMax || JSON.stringify(value).length <= charsMax);
 }
 
-/** Stops counting above `limit`. Infinite for a value that is too deep or too wide for a message. */
+/**
+ * A lower bound for the length of the value as JSON. Stops counting above `limit`. Infinite for a value that is too deep or too
+ * wide for a message.
+ */
 function charsAtLeast(value: Json, limit: number, depth: number): number {
   if (typeof value === 'string') return value.length + 2;
   if (typeof value !== 'object' || value === null) return 2;

@@ -9,7 +9,7 @@ import type { TraceSource } from './tracing.ts';
 const PAGE = 1_000;
 
 export interface FlowPort {
-  /** Resolves with the actor's answer once the message is durably handled. */
+  /** Sends a message to the flow actor. Resolves with the actor's reply once the message is durably handled. */
   say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
   /** Resolves once the flow's actor has durably handled these requests of running handlers. */
   report(requests: readonly Report[]): Promise<unknown>;

@@ -1,45 +1,55 @@
 /**
- * Tells where the value of a wait would go, because one that has lost a race must not take the next signal. JavaScript hides who
- * subscribes to a promise, so V8's promise hooks record that while a handler runs. They only observe: a run takes the same path with
- * and without them. Design decision 230 has the reasons.
+ * Works out where the value of a handler's `waitForSignal` would go, because a wait that has lost a race must not consume the
+ * next signal. JavaScript does not expose a promise's subscribers, so V8's promise hooks record them in a graph while a handler
+ * runs. The hooks only observe: a run takes the same path with and without them. Design decision 230 has the reasons.
+ *
+ * A manual promise is one whose resolve function is held by user code (`new Promise`, `Promise.withResolvers`). A job is one
+ * microtask, or one stretch of synchronous code.
  */
 import { promiseHooks } from 'node:v8';
 import { functionOf, isBuiltIn, syncStack } from './call-sites.ts';
 
 /**
+ * How much the value of a wait is wanted.
+ *
  * - `awaited`: the handler waits for it.
  * - `heard`: it ends in a callback or an async function that nothing awaits.
- * - `forwarded`: likewise, and that callback seems to resolve a promise that has settled or lost a race.
+ * - `forwarded`: as `heard`, but that callback seems to resolve a promise that has settled or lost a race.
  * - `lost`: every use of it leads to a promise that has settled.
  * - `unknown`: it goes to code that was not recorded.
  */
 export type Demand = (typeof DEMANDS)[number];
 const DEMANDS = ['lost', 'forwarded', 'heard', 'unknown', 'awaited'] as const;
 
-/** The promises that are recorded for a handler before it counts as one that does not wait for signals. */
+/** Recording is slow, so it stops for good once a handler has created this many promises without waiting for a signal. */
 const PROBATION_PROMISES = 2_000;
 const NEARBY_MAX = 8;
 const COMBINATORS: ReadonlySet<unknown> = new Set(['race', 'any', 'all', 'allSettled']);
 
 class PromiseNode {
   readonly graph: PromiseGraph;
-  /** `manual`: user code has its resolve function. `passive`: it comes from a `catch` or `finally`, which does not see the value. */
+  /**
+   * A `passive` promise comes from a `catch` or `finally`, which does not see the value. The value of a `root` is always wanted.
+   */
   role: 'plain' | 'root' | 'unknown' | 'manual' | 'passive' = 'plain';
   readonly followers: PromiseNode[] = [];
-  /** A promise that is resolved with another one settles later. */
+  /** Resolved is not yet settled: a promise that is resolved with another promise settles later. */
   isResolved = false;
   isSettled = false;
-  /** It was resolved as soon as it was made, so it was no race. */
+  /** Whether it was resolved as soon as it was created, so that it cannot be a race. */
   isImmediate = false;
-  /** Its next job is that of a `then` or an `await`. Any other job subscribes it to the thenable with which it was resolved. */
+  /**
+   * Whether its next job is that of a `then` or an `await`. Any other job subscribes it to the thenable with which it was
+   * resolved.
+   */
   isReaction = false;
-  /** The number of results that the handler had received when it was made. */
+  /** The number of results that the handler had received when this promise was created. */
   readonly madeAt: number;
-  /** The promise in whose executor, or for whose thenable, it was made. */
+  /** The promise in whose executor, or for whose thenable, this promise was created. */
   inside: PromiseNode | undefined;
   group: Group | undefined;
   nearby: Nearby | undefined;
-  /** The async function that continues in its job. */
+  /** The call of an async function that continues in this promise's job. */
   owner: Activation | undefined;
   watchers: Set<() => void> | undefined;
 
@@ -49,12 +59,15 @@ class PromiseNode {
   }
 }
 
-/** Promises that were made together. `isDecided`: a callback of one of them has resolved a manual promise. */
+/** Promises that were created together. `isDecided` is set once a callback of one of them has resolved a manual promise. */
 interface Group {
   isDecided: boolean;
 }
 
-/** The manual promises that a callback may resolve, the latest first. `isLikely`: it was made to be resolved from outside. */
+/**
+ * A linked list of the manual promises that a callback may resolve, the latest first. `isLikely` marks one that was evidently
+ * created to be resolved from outside.
+ */
 interface Nearby {
   readonly node: PromiseNode;
   readonly isLikely: boolean;
@@ -75,7 +88,7 @@ interface Job {
   readonly adopter?: PromiseNode | undefined;
   readonly group: Group;
   nearby?: Nearby | undefined;
-  /** By the depth of the stack. Missing while the job has only subscribed to promises that do not matter. */
+  /** The active calls, by stack depth. Absent while the job has only subscribed to promises outside the graph. */
   calls?: Map<number, Activation>;
   combined?: PromiseNode[];
 }
@@ -88,7 +101,10 @@ class Identity {
   }
 }
 
-/** Unlike a symbol it is invisible, and unlike a WeakMap it does not make its values survive minor collections. */
+/**
+ * Attaches a node to a promise as a private field. Unlike a symbol that is invisible to user code, and unlike a WeakMap it does
+ * not make the nodes survive minor garbage collections.
+ */
 class Stamp extends Identity {
   #node: PromiseNode | undefined;
 
@@ -108,11 +124,11 @@ let stopHooks: Function | undefined;
 
 export class PromiseGraph {
   isOn = false;
-  /** It has everything since the start of the handler. */
+  /** Whether the graph has recorded everything since the start of the handler. */
   isComplete = false;
   /** The number of results that the handler has received. */
   results = 0;
-  /** Called when user code resolves a promise, with where its value goes. */
+  /** Called when user code resolves a manual promise, with where that promise's value goes. */
   onResolved: ((reach: Reach) => void) | null = null;
   readonly probation: { promises: number };
   readonly #handler: object;
@@ -123,7 +139,10 @@ export class PromiseGraph {
     if (this.probation.promises === PROBATION_PROMISES) probations.set(handler, this.probation);
   }
 
-  /** Calls the root of a handler, and records it unless the handler has shown that it does not wait for signals. */
+  /**
+   * Calls the root function of a handler, and records its promises unless the handler has shown that it does not wait for
+   * signals.
+   */
   run(root: () => Promise<void>, hasWaited: boolean): void {
     if (hasWaited) this.probation.promises = Infinity;
     if (this.probation.promises <= 0) return void root();
@@ -136,6 +155,7 @@ export class PromiseGraph {
     void keepAwaited(promise);
   }
 
+  /** Starts or stops recording. The hooks are installed while any graph records. */
   turn(isOn: boolean): void {
     if (isOn === this.isOn) return;
     this.isOn = isOn;
@@ -167,26 +187,28 @@ export interface Reach {
   watch(onSubscribed: () => void): void;
 }
 
+/** Where the value of a wait would go. */
 export function reachOf(wait: Promise<unknown>): Reach {
   const node = Stamp.of(wait);
   if (node !== undefined && node.followers.length > 0) return reachFrom(node);
-  return { demand: node === undefined ? 'unknown' : 'awaited', watch: () => {} }; // it was started early, to be awaited later
+  // A wait without subscribers was started early, to be awaited later.
+  return { demand: node === undefined ? 'unknown' : 'awaited', watch: () => {} };
 }
 
-/** Declares that the value is wanted whatever subscribes to it, such as by a worker in another process. */
+/** Declares that the promise's value is wanted regardless of its subscribers, for example by a worker in another process. */
 export function keepAwaited<T extends Promise<unknown>>(promise: T): T {
   const node = Stamp.of(promise);
   if (node !== undefined) node.role = 'root';
   return promise;
 }
 
-/** The promise comes from a `then` that has no callback for the value. */
+/** Declares that the promise comes from a `then` that has no callback for the value. */
 export function markPassive(promise: Promise<unknown>): void {
   const node = Stamp.of(promise);
   if (node !== undefined) node.role = 'passive';
 }
 
-/** Keeps Skein's own promises, and those of steps, out of the graph. */
+/** Calls a function without recording. Keeps Skein's own promises, and those of steps, out of the graph. */
 export function unrecorded<T>(call: () => T): T {
   const outer = job;
   job = null;
@@ -207,7 +229,7 @@ function reachFrom(start: PromiseNode): Reach {
   return { demand: DEMANDS[rank]!, watch };
 }
 
-/** The pending promises that get their value from `start` and pass it on to none. Adds all that it visits to `reached`. */
+/** The pending promises that get their value from `start` and pass it on to no other. Adds every visited node to `reached`. */
 function endsOf(start: PromiseNode, reached: Set<PromiseNode>): PromiseNode[] {
   const [ends, seen] = [[] as PromiseNode[], new Set([start])];
   for (const node of seen) {
@@ -230,7 +252,7 @@ function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<Prom
   if (role === 'root') return 'awaited';
   if (role === 'unknown' || !graph.isComplete) return 'unknown';
   for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
-    // As under `p-limit`: the promise has adopted the wait, and the callback only notes its end.
+    // As with `p-limit`: the manual promise has adopted the wait, and the callback only notes that it has ended.
     if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
     const isWanted = !each.node.isResolved && endsOf(each.node, reached).length > 0;
     if (isWanted && count === 0) return 'heard';
@@ -258,7 +280,8 @@ function onInit(promise: object, parent: object | undefined): void {
   if (job === null) return source && link(source, unknownNode(source.graph));
   const { graph, running } = job;
   if ((graph.probation.promises -= 1) < 0) {
-    // Also the runs that are in a step, which would otherwise keep the hooks installed until it ends.
+    // Also stop recording the handler's other runs. One that is in a step would otherwise keep the hooks installed until the step
+    // ends.
     for (const other of graphsOn) if (other.probation === graph.probation) other.abandon();
     return graph.abandon();
   }
@@ -281,10 +304,10 @@ function onInit(promise: object, parent: object | undefined): void {
     (call) => call !== undefined && (call.code ?? (parent === undefined || call.node.role === 'manual' ? '' : code)) === code,
   );
   if (parent === undefined) {
-    // Anywhere but at the entry of a function, it comes from `import()` or native code.
+    // Record a call only at the entry of a function. A promise created anywhere else comes from `import()` or native code.
     if (known === undefined || known.entry === top.getPosition()) calls.set(depth, { node, code, entry: top.getPosition() });
   } else if (source !== undefined && source === known?.node) {
-    node.isReaction = false; // `await` is wrapping a value that is no plain promise
+    node.isReaction = false; // `await` is wrapping a value that is not a plain promise
   } else {
     node.owner = known === undefined || known.node.isResolved ? { node: unknownNode(graph) } : known;
     node.owner.code = code;
@@ -292,7 +315,7 @@ function onInit(promise: object, parent: object | undefined): void {
   }
 }
 
-/** A built-in function has made a promise that follows from no other. */
+/** Records a promise without a parent that a built-in function has created. */
 function onMade(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
   const name = stack[0]!.getFunctionName();
   if (COMBINATORS.has(name)) (current.combined ??= []).push(node);
@@ -310,7 +333,7 @@ function onThen({ combined }: Job, source: PromiseNode | undefined, node: Promis
   const name = caller !== undefined && isBuiltIn(caller) ? caller.getFunctionName() : null;
   if (name === 'catch' || name === 'finally') node.role = 'passive';
   if (!COMBINATORS.has(name)) return link(source, node);
-  if (combined?.at(-1) === source) combined?.pop(); // it only wraps an element
+  if (combined?.at(-1) === source) combined?.pop(); // the last promise only wraps an element of the combinator's list
   link(source, combined?.at(-1) ?? unknownNode(node.graph));
 }
 
@@ -326,7 +349,7 @@ function onBefore(promise: object): void {
   adopter?.followers.push(running);
   running.isReaction = false;
   if (!isReaction) onResolved(running, running.madeAt === graph.results);
-  // What a callback starts belongs to whatever the callback belongs to.
+  // Promises that a dangling callback creates inherit its group and its nearby manual promises.
   const subject = owner?.node ?? running;
   const { inside, nearby, group } = isDangling(subject) ? subject : ({} as Partial<PromiseNode>);
   job = {

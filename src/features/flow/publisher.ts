@@ -1,7 +1,8 @@
 /**
- * `ctx.write`, `setStatus` and `setAttributes` for one run of a handler. Everything belongs to a part, which is the position of an
- * operation: the step that is running, or else the operation that ended last. A part stands or falls with the result of its operation,
- * and the step log has the number of the handler's own writes in each, so that a replay skips them.
+ * Implements `ctx.write`, `setStatus` and `setAttributes` for one run of a handler. Every write belongs to a part of the
+ * message's stream, which is identified by the position of an operation: the step that is running, or else the operation that
+ * ended last. If that operation has to run again, its part is discarded. The step log counts the writes outside steps in each
+ * part, so that a replay skips them.
  */
 import { InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import { type AttributeChanges, changeAttributes } from './attributes.ts';
@@ -15,10 +16,10 @@ const STATUS_CHARS_MAX = 64 * 1024;
 const CHUNK_CHARS_MAX = 4 * 1024 * 1024;
 const DONE: Promise<void> = Promise.resolve();
 
-/** One attempt of a step. */
+/** The writing state of one attempt of a step. */
 export interface StepOutput {
   readonly at: number;
-  /** False once its function has ended or timed out. */
+  /** False once the step's function has ended or timed out. */
   isOpen: boolean;
   hasWritten: boolean;
 }
@@ -32,11 +33,11 @@ export interface WriterSource {
 
 export class Publisher {
   readonly #execution: Execution;
-  /** Undefined without a host, where nothing is stored. */
+  /** Returns undefined in a run without a host, where nothing is stored. */
   readonly #source: () => WriterSource | undefined;
   #attributes: Attributes;
   #writer: StreamWriter | undefined;
-  /** The part of the handler's last own write, and the number of those in it. */
+  /** The part of the handler's last write outside a step, and the number of such writes in that part. */
   #part = -1;
   #count = 0;
 
@@ -46,7 +47,9 @@ export class Publisher {
     this.#attributes = attributes;
   }
 
-  /** Takes the message's writer from an earlier run. The step log is complete once the result has resolved. */
+  /**
+   * Takes over the message's writer from an earlier run, and flushes it. The step log is complete once the result has resolved.
+   */
   takeOver(): Promise<void> | null {
     this.#writer = this.#source()?.find();
     return this.flush();
@@ -80,8 +83,8 @@ export class Publisher {
   }
 
   /**
-   * The function of a step has ended. False if a later run has discarded its chunks, so that its result must not be used. Call `flush`
-   * before its result or its failure is stored.
+   * Call when the function of a step has ended. Returns false if a later run has discarded its chunks, so that its result must
+   * not be used. Call `flush` before its result or its failure is stored.
    */
   endStep(step: StepOutput, hasSucceeded: boolean): boolean {
     step.isOpen = false;
@@ -92,12 +95,12 @@ export class Publisher {
     return true;
   }
 
-  /** The result of a step is durable. */
+  /** Call when the result of a step is durable. */
   stored(at: number): void {
     this.#writer?.unstored.delete(at);
   }
 
-  /** Resolves when everything is durable. Null if it is already. */
+  /** Returns a promise that resolves when all writes are durable, or null if they already are. */
   flush(): Promise<void> | null {
     return this.#writer?.flush() ?? null;
   }

@@ -9,7 +9,7 @@ export const aTimeout: OptionRule = is.rule(
   (value) => typeof value === 'number' && value >= 0,
 );
 
-/** `result` with the caller's options. */
+/** Calls `client.result` with a timeout and an abort signal. */
 export async function resultWithin(
   client: Pick<FlowClient, 'result'>,
   id: string,
@@ -33,7 +33,10 @@ export async function resultWithin(
   }
 }
 
-/** Starts with the time, so that the records and index entries of new messages are appended instead of scattered. */
+/**
+ * A new message id. It starts with the time, so that the records and index entries of new messages are appended instead of
+ * scattered.
+ */
 export function newId(): Id {
   const random = randomUUID();
   return (Date.now().toString(16).padStart(12, '0') + random.slice(0, 8) + random.slice(24)) as Id;

@@ -14,7 +14,7 @@ import {
 } from './core/index.ts';
 import { readState } from './state-text.ts';
 
-/** Holds the step logs of the open items and the current states. */
+/** Follows the journal's writes, to know the step log of each open message and the current state of each ordering key. */
 export class Recording {
   readonly #logs = new Map<string, string[]>();
   readonly #states = new Map<string, string[]>();
@@ -28,7 +28,7 @@ export class Recording {
     }
   }
 
-  /** The payload with its state and steps. Null if part of them is older than the journal. */
+  /** The payload of a run, with the state and steps that it saw. Returns null if part of them is older than the journal. */
   inputOf(agent: string, payload: AgentPayload, outcome: Said): AgentPayload | null {
     if (payload.run === undefined) return payload; // record version 1 had the state in the payload
     const state = [...(this.#states.get((outcome.isFormerState === true ? payload.formerStateOf : payload.stateOf) ?? '') ?? [])];
@@ -45,7 +45,10 @@ export function isCompletion(value: unknown): value is Said {
   return typeof value === 'object' && value !== null && 'said' in value;
 }
 
-/** What two runs have to agree on. The state counts as a value: its stored text also depends on the order of keys. */
+/**
+ * The part of an outcome on which a replay has to agree with the record: emitted messages (`said`), state and result. The state
+ * is compared as a value, because its stored text also depends on the order of keys.
+ */
 export async function decisionsOf(outcome: Said, { stateParts = [] }: AgentPayload, blobs: Blobs): Promise<Json> {
   const { said, staged, state, memory, result } = outcome;
   const emitted = said.map(({ type, data }) => ({ type, data }));

@@ -1,4 +1,6 @@
-/** Reads from a flow's journal each run that completed a message, with everything that its handler was given. */
+/**
+ * Reads from a flow's journal each run that completed a message, with everything that its handler was given, for `replayFlow`.
+ */
 import type { CommitsPage, History } from '../../core/ports/history.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
 import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
@@ -7,6 +9,7 @@ import { isCompletion, Recording } from './recording.ts';
 const LOOK_BACK_MS_MIN = 1000;
 const LOOK_BACK_GROWTH = 8;
 
+/** A recorded run: its input (`payload`) and its outcome (`said`). */
 export interface Completion {
   readonly agent: string;
   readonly payload: AgentPayload;
@@ -22,8 +25,8 @@ export interface CompletionQuery {
 }
 
 /**
- * Yields null for a run whose input is no longer in the journal. The state and steps of a run were written before it, perhaps long
- * before the range, so the start moves back until it covers them all.
+ * Yields the completions in a time range, and null for a run whose input is no longer in the journal. The state and steps of a
+ * run may have been written long before the range, so the scan starts earlier and earlier until it covers them all.
  */
 export async function* completionsIn(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
   let start = query.from;
@@ -51,7 +54,7 @@ async function* scan(
   for await (const { incarnation, sequence, inputs, writes } of commitsOf(history, start, to)) {
     const follows = incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
     if (!follows) {
-      // The missing commits may have replaced what is known.
+      // There is a gap in the journal, and the missing commits may have replaced what is known so far.
       recording = new Recording();
       begun.clear();
     }
