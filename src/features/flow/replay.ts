@@ -1,6 +1,7 @@
 /**
- * Runs the messages that a flow's agents completed through agents of this build, with the recorded state, time and step results, and
- * compares the outcomes, and tests its open messages. It reads the journal page by page; nothing is emitted, stored or sent.
+ * Implements `replayFlow`, a regression test of new agent code against a flow's history. Each message that was completed runs
+ * again with its recorded state, time and step results, and the outcomes are compared. Open messages are checked too. The journal
+ * is read page by page, and nothing is emitted, stored or sent.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -90,7 +91,7 @@ export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
   return replayWith(options, {});
 }
 
-/** `services`: what a fleet adds to the context of its handlers. */
+/** `replayFlow` with `services`, which are what a fleet adds to the context of its handlers. */
 export async function replayWith(
   options: ReplayFlowOptions,
   services: Pick<RunIo, 'extendContext' | 'systemOutputs'>,

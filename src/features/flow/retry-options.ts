@@ -23,7 +23,7 @@ export const aTimeLimit: OptionRule = is.rule('a positive number or Infinity', (
 export const aPause: OptionRule = is.integer(1, PAUSE_MS_MAX);
 export const somePauses: OptionRule = is.shape<Backoff>({ initialMs: aPause, maxMs: aPause });
 
-/** `base` with the options that were given. */
+/** The retry policy `base`, overridden by the options that were given. */
 export function retryPolicy(base: RetryPolicy, maxAttempts: number | undefined, backoff: Backoff | undefined): RetryPolicy {
   const triesMax = Math.min(maxAttempts ?? base.triesMax, Number.MAX_SAFE_INTEGER);
   if (backoff === undefined) return { ...base, triesMax };

@@ -1,4 +1,7 @@
-/** What the operations of a handler need from the run that is under way: its time limit, its abort signal and patient storage. */
+/**
+ * What the operations of a handler need from the current run: its time limit, its abort signal, timers, and a blob store that
+ * waits out storage failures.
+ */
 import { StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
@@ -10,12 +13,12 @@ import { RunSignal } from './run-signal.ts';
 const STORAGE_WAIT_MS = 100; // doubles while the failure lasts
 const STORAGE_WAIT_MS_MAX = 4000;
 
-/** A handler that stays in memory while it is suspended gets a new one for each run. */
+/** A handler that stays in memory while it is suspended gets a new environment for each run. */
 export class RunEnvironment {
   readonly io: RunIo;
   readonly flow: FlowServices | undefined;
   readonly signal: RunSignal;
-  /** They wait while the storage fails. */
+  /** The blob store. Its calls are retried while the storage fails. */
   readonly blobs: Blobs;
   readonly #timeoutMs: number;
   /** The time limits of the running steps that have their own. */
@@ -37,14 +40,14 @@ export class RunEnvironment {
     return this.flow?.now() ?? Date.now();
   }
 
-  /** Returns a function that cancels the timer. */
+  /** Starts a timer, and returns a function that cancels it. */
   after(ms: number, callback: () => void): () => void {
     if (this.flow !== undefined) return this.flow.after(ms, callback);
     const timer = setTimeout(callback, Math.min(ms, 2 ** 31 - 1));
     return () => clearTimeout(timer);
   }
 
-  /** Starts the handler's time limit again. */
+  /** Restarts the handler's time limit. */
   renew(): void {
     this.io.renew?.(this.#timeoutMs + Math.max(0, ...this.#extensions));
   }
@@ -72,7 +75,10 @@ export class RunEnvironment {
     };
   }
 
-  /** Repeats a task for as long as Skein's own storage fails, so that this costs the message neither an attempt nor finished work. */
+  /**
+   * Retries a task with backoff for as long as Skein's own storage fails, so that the failure costs the message neither an
+   * attempt nor finished work.
+   */
   async despiteStorage<T>(
     task: () => T | Promise<T>,
     isFailure: (error: unknown) => boolean = isPassingStorageError,

@@ -45,8 +45,8 @@ import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 const AUDITED_STEPS_MAX = 100;
-const KEPT_FROM_ENTRIES = 32; // a shorter log is replayed, and that costs little
-const UNSTAGED_MAX = 2; // messages that fit into an outcome without being measured
+const KEPT_FROM_ENTRIES = 32; // a suspended handler stays in memory from this log length on; a shorter log is cheap to replay
+const UNSTAGED_MAX = 2; // up to this many emitted messages fit into an outcome without a size check
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
 
@@ -56,7 +56,7 @@ interface Definition {
   readonly initialState: Json;
 }
 
-/** Rejects with an `ActivityError`. */
+/** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
 export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
   const closers: (() => Promise<void>)[] = [];
   try {
@@ -83,12 +83,14 @@ export function runtimeOf(
   };
 }
 
-/** A step that has used up its own attempts is not given more by the handler's. */
+/**
+ * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
+ */
 function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
   try {
     if (error instanceof ActivityError) return error;
   } catch {
-    // A revoked proxy.
+    // `instanceof` throws for a revoked proxy.
   }
   const stored = storedError(error);
   const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
@@ -120,9 +122,11 @@ class HandlerRun implements SuspendedRun {
   #newState: Json | undefined = undefined;
   #spends = 0;
   #draws = 0;
-  /** The handler holds the signal that a suspension aborts. */
+  /**
+   * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
+   */
   #hasSignal = false;
-  /** Ends the suspension of the time limit of a handler that waits in memory. */
+  /** Restores the time limit, which is lifted while an at-most-once handler waits in memory. */
   #restoreTimeLimit: (() => void) | null = null;
 
   constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
@@ -170,7 +174,7 @@ class HandlerRun implements SuspendedRun {
         new InvalidOptionError(`the retry was to start from ${JSON.stringify(unknownStep)}, but this message has no such step`),
       );
     const state = await this.#readState();
-    // The fields beside a blob come back sorted from the store, so every run gets them sorted.
+    // The inline fields of a message with a blob come back sorted from the store, so sort them in every run.
     const data =
       blobOf(message.data) === null
         ? copyJson(message.data, message.type)
@@ -182,7 +186,7 @@ class HandlerRun implements SuspendedRun {
     return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
   }
 
-  /** Continues the suspended handler where it stands. Undefined if it has to run again from the top. */
+  /** Continues the suspended handler where it left off. Returns undefined if it has to run again from the top. */
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
     const { attempt, edition, run = 0 } = this.#payload;
     const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
@@ -218,7 +222,10 @@ class HandlerRun implements SuspendedRun {
     return outcome;
   }
 
-  /** Replays the handler as far as it had come, which registers its compensations, and runs those. A check ends before them. */
+  /**
+   * Replays the handler through its stored steps, which registers its compensations, and then runs those. With `isCheck` it only
+   * replays.
+   */
   async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
     const { isCheck } = this.#environment.io;
     const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
@@ -242,7 +249,7 @@ class HandlerRun implements SuspendedRun {
     );
   }
 
-  /** The host cannot check the part of a message that is in a blob. */
+  /** Validates the message, because the host cannot check the part that is in a blob. */
   #checkInput(data: Json): void {
     const contract = this.#plan.takes.find(({ type }) => type === this.#payload.message.type);
     if (contract === undefined || contract.check(data)) return;
@@ -253,7 +260,7 @@ class HandlerRun implements SuspendedRun {
     return `the state of ${this.#plan.name}`;
   }
 
-  /** `cancelled` replaces the handler's signal while it is only replayed. */
+  /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
   #context(data: Json, state: unknown, runtime: AgentRuntime, cancelled: AbortSignal | undefined): AgentContext {
     const operations = this.#operations;
     const { message, now, attempt } = this.#payload;
@@ -291,7 +298,8 @@ class HandlerRun implements SuspendedRun {
         operations.onAbort(name, run, options);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
-      currentTime: () => step('current time', this.#now.bind(this)), // see `Captured.isPartial`
+      // Bound, because the `this` of an arrow function is hidden (`Captured.isPartial`).
+      currentTime: () => step('current time', this.#now.bind(this)),
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
@@ -341,7 +349,7 @@ class HandlerRun implements SuspendedRun {
     });
   }
 
-  /** A simulation has to repeat itself. */
+  /** The secret of a callback token. It is deterministic in a simulation, which has to be reproducible. */
   #newSecret(): string {
     return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#draw();
   }
@@ -391,7 +399,7 @@ class HandlerRun implements SuspendedRun {
     };
   }
 
-  /** A step has a sequence of its own, because it does not run again. */
+  /** The next deterministic random value. A step has a sequence of its own, because a replay skips it. */
   #draw(): string {
     const { scope } = this.#operations.steps;
     return scope === null ? draw(this.#idempotencyKey, this.#draws++) : draw(scope.step.idempotencyKey, scope.draws++);
@@ -455,7 +463,7 @@ class HandlerRun implements SuspendedRun {
   }
 }
 
-/** The host has reloaded or cannot store anything. The run is repeated, and spends no attempt. */
+/** Ends a run because the host has reloaded or cannot store anything. The run is repeated, and uses up no attempt. */
 function interrupted(error: unknown): never {
   throw new InterruptedError(`a step could not be stored or read: ${messageOf(error)}`);
 }

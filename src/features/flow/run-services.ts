@@ -1,4 +1,7 @@
-/** What one run of a handler is given. */
+/**
+ * The dependencies of one run of a handler. `RunIo` is always given. `FlowServices` is given only within a running flow, and not
+ * in a replay or a fuzz test.
+ */
 import type { Json, PassingMap } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
@@ -15,11 +18,11 @@ export interface RunIo {
   readonly renew?: ((ms: number) => void) | undefined;
   /** Where large values are read and put when there is no flow. Default: in memory. */
   readonly blobs?: Blobs;
-  /** Without a host: a step that has no stored result runs. Otherwise that is an error. */
+  /** Without a host: whether a step that has no stored result may run. Otherwise such a step is an error. */
   readonly dry?: boolean;
-  /** Without a host: the message is open, and the run only checks that the handler still matches its steps. */
+  /** Without a host: whether the run only checks that the handler still matches the stored steps of an open message. */
   readonly isCheck?: boolean;
-  /** Without a host: as in `FlowServices`. */
+  /** Without a host: replaces `FlowServices.extendContext`. */
   readonly extendContext?: FlowServices['extendContext'];
   readonly systemOutputs?: readonly Contract[];
 }
@@ -39,15 +42,17 @@ export interface FlowServices {
   readonly after: (ms: number, callback: () => void) => () => void;
   readonly onStorageFailure: (error: Error) => void;
   readonly isSimulated: boolean;
-  /** Whether it has the system agent for tool calls. */
+  /** Whether the flow belongs to a fleet, and so has the system agent that authorizes tool calls. */
   readonly isFleet: boolean;
-  /** A contract of the flow has encrypted fields. */
+  /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** What a step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
-  /** In a cluster: whether the reservations of all nodes fit, by a reading that begins after this call. */
+  /**
+   * In a cluster: whether the reservations of all nodes fit into the budgets, according to a read that starts after this call.
+   */
   readonly confirmReservation: (() => Promise<boolean>) | undefined;
   /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
   readonly unstored: Pick<PassingMap<string, string | null>, 'get' | 'set' | 'delete'>;
@@ -59,14 +64,17 @@ export interface FlowServices {
   readonly onSignalContract: (contract: Contract) => void;
   /** Whether a policy objects to an emitted output of the flow, or to a tool call. */
   readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
-  /** Tasks given to `beforeCommit` run after the handler has returned, and its completion waits for them. A replay skips them. */
+  /**
+   * Returns further members for the context. Tasks given to `beforeCommit` run after the handler has returned, and its completion
+   * waits for them. A replay skips them.
+   */
   readonly extendContext:
     | ((ctx: AgentContext, agent: FlowAgent, beforeCommit: (task: () => Promise<void>) => void) => Partial<AgentContext>)
     | undefined;
 }
 
-/** A handler that has stayed in memory. */
+/** A suspended handler that has stayed in memory. */
 export interface SuspendedRun {
-  /** Undefined if it cannot continue, and has to run from the top. */
+  /** Continues the handler. Returns undefined if it has to run again from the top. */
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined;
 }

@@ -22,7 +22,7 @@ export class RunSignal {
     return controller.signal;
   }
 
-  /** The run has ended while parts of the handler may still be at work. */
+  /** Aborts the signal because the run has ended while parts of the handler may still be running. */
   abandon(): void {
     this.#controller?.abort();
   }

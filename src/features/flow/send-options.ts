@@ -1,4 +1,4 @@
-/** The third argument of `send` and `call`, and the ids that callers choose. */
+/** Validates the options of a flow's `send` and `call`, and derives a message's own id from an id that its sender chose. */
 import {
   checkArgument,
   checkOptions,
@@ -43,13 +43,16 @@ export interface SendOptions extends DeliveryOptions {
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that came with `traceparent`. */
   readonly tracestate?: string | undefined;
-  /** @internal Who sends it, for the ledger. */
+  /** @internal The person on whose behalf the message is sent, for the ledger. */
   readonly person?: string | undefined;
   /** @internal The `user` of the calling message in another fleet. */
   readonly user?: string | undefined;
 }
 
-/** The last argument of `signal` and `cancel`, for the command socket. An object, so that `ids.map(flow.cancel)` names nobody. */
+/**
+ * The last argument of `signal` and `cancel`, which the command socket uses. It is an object, so that the index passed by
+ * `ids.map(flow.cancel)` is not taken for a person.
+ */
 export interface OnBehalf {
   readonly person?: string | undefined;
 }
@@ -86,7 +89,7 @@ export interface AcceptedSendOptions {
   readonly options: InputOptions | undefined;
 }
 
-/** Validates the argument. `isTraced`: whether the active span counts, which it must not in a simulation. */
+/** Validates the options. `isTraced` says whether to continue the active span, and is false in a simulation. */
 export function acceptSendOptions(given: string | SendOptions | undefined, isTraced = true): AcceptedSendOptions {
   const isObject = typeof given === 'object' && given !== null;
   if (isObject) checkOptions<SendOptions>('send', given, RULES);
@@ -103,12 +106,15 @@ export function acceptDeliveryOptions(given: DeliveryOptions = {}): InputOptions
   return inputOptions('start', given) ?? {};
 }
 
-/** Accepted options as the argument of another `send`. It is JSON. */
+/** Converts validated options back into the argument of another `send`. The result can be serialized as JSON. */
 export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptions {
   return name === undefined ? others : { ...others, id: name };
 }
 
-/** The id of the message with a chosen id. Like that of any input in a cluster, it ends with the partition that keeps its result. */
+/**
+ * The own id of the message whose sender chose the id `name`. Like every input's id in a cluster, it ends with the partition that
+ * keeps its result.
+ */
 export function idOfName(name: string, partition = 0): Id {
   return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }

@@ -1,9 +1,10 @@
 /**
- * Keeps the waits of one run that have lost a race from swallowing signals.
+ * Keeps the `waitForSignal` calls of one run that have lost a race from swallowing signals. `promise-graph.ts` tells where the
+ * value of a wait would go (its `Demand`).
  *
- * A wait whose value provably goes nowhere gives its signal back, and is dormant until it is awaited again. One whose value ends in a
- * callback receives the signal on trial, because only running the callback tells a listener from a hand-written race. If nothing
- * visible follows, the signal is spare, and is taken back when another wait needs it.
+ * A wait whose value provably goes nowhere gives its signal back, and is dormant until it is awaited again. A wait whose value
+ * ends in a callback receives the signal "on trial", because only running the callback tells a real listener from a hand-written
+ * race. If nothing visible follows, the signal is "spare", and is taken back when another wait needs it.
  */
 import { NonDeterminismError } from '../../core/kernel/index.ts';
 import { type Ended, type Logged, operationOf, type StepLog, type StepRequest } from './core/index.ts';
@@ -26,7 +27,7 @@ interface Spare {
   isTakenBack?: true;
 }
 
-/** By handler: the signals that a warning has named. */
+/** By handler: the names of the signals for which a warning was already emitted. */
 const warned = new WeakMap<object, Set<string>>();
 
 export class SignalWaits {
@@ -48,7 +49,7 @@ export class SignalWaits {
     this.#onChange = onChange;
   }
 
-  /** The run has waits, but was not recorded from its start. The next one will be. */
+  /** Whether the run has waits but was not recorded from its start, so that the next run must replay it with recording on. */
   get needsReplay(): boolean {
     return this.graph.isOn && !this.graph.isComplete;
   }
@@ -58,14 +59,14 @@ export class SignalWaits {
     this.#waits.add(wait);
   }
 
-  /** The handler has started an operation. `logged`: an earlier run has, too. */
+  /** Call when the handler has started an operation. `logged` is set if an earlier run started it too. */
   noteStart({ kind, name }: Started, logged: Logged | undefined): void {
     if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
     if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
     for (const wait of this.#spares.keys()) if (wait.name === name) this.#spares.delete(wait);
   }
 
-  /** Whether the wait receives what has ended it. If not, its signal is given back. `entry` is null for an error. */
+  /** Whether the wait receives the entry that has ended it. If not, its signal is given back. `entry` is null for an error. */
   accept(wait: Started, entry: Ended | null): boolean {
     const reach = entry?.value !== undefined && this.#waits.has(wait) ? reachOf(wait.promise) : null;
     // If the log continues, an earlier run has delivered the signal, and may have acted on it.
@@ -98,8 +99,9 @@ export class SignalWaits {
   }
 
   /**
-   * Takes back the spare signals of this name, because a wait needs one. Returns whether the handler has to run again: `after` that
-   * wait has begun, or `before`, if only a recorded run can tell whether they are spare.
+   * Takes back the spare signals of this name, because a wait needs one. Returns null if the handler can continue. Otherwise it
+   * has to run again from the top: `after` that wait has begun, or `before`, if only a recorded run can tell whether the signals
+   * are spare.
    */
   passOn(name: string): 'before' | 'after' | null {
     const { canRestart } = this.#execution;
@@ -122,7 +124,10 @@ export class SignalWaits {
     this.#onChange();
   }
 
-  /** Opens the dormant waits that are wanted again. A handler that is still catching up with its log may be about to lose them. */
+  /**
+   * Reopens and returns the dormant waits that are wanted again. This is put off while the handler is catching up with its log,
+   * because they may lose their races again.
+   */
   wake(): Started[] {
     const { log, isBehindLog } = this.#execution;
     const woken: Started[] = [];
@@ -135,7 +140,10 @@ export class SignalWaits {
     return woken;
   }
 
-  /** Other waits with one of these demands are withdrawn: a signal that passed through them would be overtaken by the next. */
+  /**
+   * Gives a wait's signal back to the actor. Other waits with one of these demands are withdrawn, because a signal that passed
+   * through them would be overtaken by the next.
+   */
   #giveBack(wait: Started, { value, isDirect }: Ended, demands: readonly Demand[]): void {
     const lost = [...this.#waits]
       .filter(({ state, name, promise }) => state === 'open' && name === wait.name && demands.includes(reachOf(promise).demand))

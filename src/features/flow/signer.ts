@@ -1,4 +1,7 @@
-/** The key with which a caller signs a decision or a halt. Until a cluster's operators are named, any key will do there. */
+/**
+ * Opens the operator key with which a caller signs an approval decision or a halt. A cluster accepts any key until its operators
+ * are named, so a temporary key is the last resort.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SkeinError } from '../../core/kernel/index.ts';
@@ -6,7 +9,7 @@ import { openOperator, type Operator, temporaryOperator } from '../../runtime/em
 
 export type { Operator };
 
-/** The key in `file`, else that of the state directory, else a new one. Throws `SkeinError`. */
+/** Opens the key in `file`, or else that of the state directory `home`, or else a temporary one. Throws `SkeinError`. */
 export function openSigner(file: string | null, home: string | null): Operator {
   if (file !== null && !existsSync(file)) throw new SkeinError('not-found', `key file ${file} does not exist`);
   const path = file ?? (home === null ? null : join(home, 'operator.seed'));

@@ -1,11 +1,14 @@
-/** Reads an agent's state from its stored parts, and turns a new state into a snapshot or a patch. */
+/**
+ * Reads an agent's state from its stored parts, and turns a new state into the next part. The parts are a snapshot of the state's
+ * JSON text, followed by text patches (see `StatePart`).
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StateChange, StatePart } from './core/index.ts';
 import { PARTS_MAX } from './core/state.ts';
 import { loadPayload, storePayload } from './payloads.ts';
 
-const SNAPSHOT_CHARS_MAX = 512; // up to here a patch saves nothing
+const SNAPSHOT_CHARS_MAX = 512; // up to this size a patch saves nothing
 const PROBE_CHARS = 64;
 const NO_MIDDLE = { from: 0, to: 0, at: 0 };
 
@@ -13,7 +16,7 @@ export interface StoredState {
   /** The JSON text of the state, or null if there is none. */
   readonly text: string | null;
   readonly parts: number;
-  /** The characters in all parts. */
+  /** The total number of characters in all parts. */
   readonly chars: number;
 }
 
@@ -33,6 +36,7 @@ export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly State
   return { text, parts: parts.length, chars };
 }
 
+/** Stores a new state as a patch, or as a snapshot if it is small or the patches have grown too many or too large. */
 export async function stateChange(blobs: Blobs, before: StoredState, state: Json, what: string): Promise<StateChange> {
   if (state === null) return { index: 0 };
   const text = JSON.stringify(state);
@@ -56,7 +60,10 @@ function sharedEnds(a: string, b: string): { readonly head: number; readonly tai
   return { head, tail };
 }
 
-/** A stretch of `old`, after `start`, that `changed` has too: the history between a counter and an appended entry, for example. */
+/**
+ * Finds a stretch of `old`, after `start`, that `changed` also contains, by probing with the middle of `old`. An example is the
+ * unchanged history between a counter and an appended entry.
+ */
 function sharedMiddle(old: string, start: number, changed: string): typeof NO_MIDDLE {
   let from = (start + old.length) >> 1;
   let to = from + PROBE_CHARS;

@@ -1,4 +1,7 @@
-/** The steps of a handler: their idempotency keys, attempts, timeouts and results. */
+/**
+ * Runs the steps (`ctx.step`) of one run of a handler: derives their idempotency keys, applies their retries, timeouts and budget
+ * reservations, and stores their results.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
 import { blobOf } from '../../core/protocol/index.ts';
@@ -17,9 +20,9 @@ import type { RunEnvironment } from './run-environment.ts';
 import { withSignal } from './run-signal.ts';
 import { decodeValue, encodeValue, readableValue } from './values.ts';
 
-const LEDGER_CHARS_MAX = 4_096; // for one step
+const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
-const CONTENDED_MS = 200; // after another node has reserved the same room, at most
+const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
 const NOTED_AFTER_MS = 1_000; // a quicker step appears in its timeline when it ends, and costs no further commit
 const NOTED_CHARS_MAX = 60_000;
 
@@ -31,7 +34,7 @@ export interface StepScope {
   readonly name: string;
   readonly step: Step;
   readonly output: StepOutput;
-  /** The numbers that it has drawn. */
+  /** How many deterministic random values the step has drawn. */
   draws: number;
 }
 
@@ -40,9 +43,9 @@ export interface StepRunnerOptions {
   readonly publisher: Publisher;
   readonly environment: () => RunEnvironment;
   readonly payload: Pick<AgentPayload, 'named' | 'repeat'>;
-  /** That of the message. */
+  /** The idempotency key of the message. */
   readonly idempotencyKey: string;
-  /** That of the agent. */
+  /** The retry policy of the agent. */
   readonly retry: RetryPolicy;
   readonly sleep: (ms: number) => Promise<unknown>;
 }
@@ -52,13 +55,16 @@ interface StepPlan extends StepOptions {
   readonly name: string;
   readonly run: StepFunction;
   readonly idempotencyKey: string;
-  /** Null if its failures are left to the handler's attempts. */
+  /** The step's own retry policy, or null if the step is only retried together with its handler. */
   readonly retry: RetryPolicy | null;
 }
 
 const scopes = new AsyncLocalStorage<StepScope>();
 
-/** Shows the input of the running step in its timeline. Not in a flow with encrypted fields, whose values it could quote. */
+/**
+ * Records the input of the running step for its timeline. The input is left out in a flow with encrypted fields, whose values it
+ * could contain.
+ */
 export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
   const scope = scopes.getStore();
   scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
@@ -69,7 +75,7 @@ export class StepRunner {
   readonly results: { readonly step: string; readonly value: Json }[] = [];
   /** The number of steps whose function is running. */
   running = 0;
-  /** Steps start only after this: a marker of `ctx.patched` is on its way to the store. */
+  /** While a marker of `ctx.patched` is being stored, steps wait for this promise before they start. */
   barrier: Promise<unknown> | null = null;
   readonly #options: StepRunnerOptions;
   /** How many steps of each name and branch were started. */
@@ -84,14 +90,17 @@ export class StepRunner {
     return scope?.runner === this ? scope : null;
   }
 
-  /** A stored step does not run again, so whatever it did to the context would be missing from later runs. */
+  /**
+   * Throws if called inside a step. A stored step does not run again, so whatever it did to the context would be missing from
+   * later runs.
+   */
   refuseInStep(what: string): void {
     const { scope } = this;
     if (scope !== null)
       throw asFinal(new InvalidOptionError(`${what} cannot be used inside step "${scope.name}": move it after the step`));
   }
 
-  /** `compensation`: its position, if it is one. */
+  /** Starts a step. For a compensation, `compensation` is its position in the step log. */
   start(name: string, run: StepFunction, options: StepOptions, compensation?: number): Promise<unknown> {
     const { maxAttempts, backoff } = options;
     const branch = compensation === undefined ? currentBranch() : '';
@@ -105,7 +114,7 @@ export class StepRunner {
     return result;
   }
 
-  /** Resolves with whether there is room in the budgets. If not, the operation is paused or has failed. */
+  /** Resolves with whether the budgets allow the operation to start. If not, the operation is paused or has failed. */
   async admit(operation: Operation, reserve?: Spend): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
@@ -117,7 +126,7 @@ export class StepRunner {
     return false;
   }
 
-  /** The step neither waits for its note nor fails with it. */
+  /** Sends a note for the step's timeline. The step does not wait for it, and ignores its failure. */
   note(note: Omit<StepNote, 'do'>, input?: () => unknown): void {
     const { flow, io } = this.#options.environment();
     if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
@@ -125,7 +134,10 @@ export class StepRunner {
     void unrecorded(() => flow.link.request({ do: 'note', ...note, ...(text && { input: text }) }, text.length).catch(() => {}));
   }
 
-  /** Counting by name keeps a key the same when other steps are added before it, or start in another order. */
+  /**
+   * The idempotency key of a step. Counting by name keeps a key the same when other steps are added before it, or start in
+   * another order.
+   */
   #keyFor(name: string, branch: string, compensation: number | undefined): string {
     const { idempotencyKey, payload, execution } = this.#options;
     const label = `${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
@@ -138,7 +150,10 @@ export class StepRunner {
     return `${idempotencyKey}/${count}-${place}${suffix}`;
   }
 
-  /** For a message that started under record version 2, where each attempt and each backoff is an operation of its own. */
+  /**
+   * Retries a step of a message that started under record version 2, where each attempt and each backoff is an operation of its
+   * own.
+   */
   #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
     if (failures + 1 >= retry.triesMax) return this.#start({ ...plan, retry: { ...retry, triesMax: 1 } });
     return this.#start({ ...plan, retry: null }).catch(async (error: unknown) => {
@@ -151,7 +166,7 @@ export class StepRunner {
   #start(plan: StepPlan, branch?: string | null, at?: number): Promise<unknown> {
     const { execution, environment } = this.#options;
     const { name } = plan;
-    // Stored as text, so that every run sees the fields in the order in which the step returned them.
+    // The result is stored as text, so that every run sees the fields in the order in which the step returned them.
     const parse = (text: Json): unknown => {
       const isRecorded =
         plan.ledger === true && (text as string).length <= LEDGER_CHARS_MAX && this.results.length < LEDGER_RESULTS_MAX;
@@ -190,7 +205,7 @@ export class StepRunner {
         tookMs = elapsed();
       } catch (thrown) {
         tookMs = elapsed();
-        // What a cancelled step has written stays, as the part of an answer does that a user has stopped.
+        // Keep what a cancelled step has written, like the partial answer of a chat that the user has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
         else publisher.endStep(output, false);
         if (output.hasWritten && !execution.isOver) await publisher.flush();
@@ -255,14 +270,16 @@ export class StepRunner {
   }
 }
 
-/** Null if the attempts are used up. `failures` does not count this one. */
+/**
+ * The backoff before the step's next attempt, or null if its attempts are used up. `failures` does not count the current failure.
+ */
 function pauseBeforeRetry(key: string, retry: RetryPolicy, failures: number, { retryAfterMs }: StoredError): number | null {
   const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: retryAfterMs ?? null };
   const next = nextRetry(retry, failure, seededRandom(`${key} ${failures}`));
   return next.ok ? next.waitMs : null;
 }
 
-/** Empty if the input has no JSON form. */
+/** The input as JSON text, or an empty string if it cannot be serialized. */
 function notedText(input: () => unknown): string {
   try {
     const text = JSON.stringify(input()) ?? '';

@@ -1,12 +1,15 @@
-/** The events of a message's stream, and how a reader turns them into its chunks and its text. It uses no API of Node. */
+/**
+ * The events of a message's stream, which its handler writes with `ctx.write`, and how a reader turns them into chunks and text.
+ * This file uses no Node API, so browsers can load it.
+ */
 
 /** A chunk that the handler has written. */
 export interface ChunkEvent<T = unknown> {
-  /** Tells it from the other events. */
+  /** The kind of event. */
   readonly type: 'chunk';
   /** Pass it as `after` to continue behind this event. */
   readonly cursor: string;
-  /** The step that wrote it, or after which the handler did. */
+  /** Identifies the step that wrote the chunk, or after which the handler wrote it. */
   readonly part: number;
   /** The value that was written. */
   readonly data: T;
@@ -14,7 +17,7 @@ export interface ChunkEvent<T = unknown> {
 
 /** A step has failed or is repeated, so its earlier chunks no longer count. */
 export interface DiscardEvent {
-  /** Tells it from the other events. */
+  /** The kind of event. */
   readonly type: 'discard';
   /** Pass it as `after` to continue behind this event. */
   readonly cursor: string;
@@ -24,7 +27,7 @@ export interface DiscardEvent {
 
 /** The last event. The stream of a failed message continues if its dead letter is retried. */
 export interface EndEvent {
-  /** Tells it from the other events. */
+  /** The kind of event. */
   readonly type: 'end';
   /** How the message ended. */
   readonly state: 'completed' | 'failed' | 'cancelled';
@@ -55,13 +58,13 @@ export interface MessageStream<T = unknown> extends AsyncIterable<StreamEvent<T>
   texts(): AsyncIterable<string>;
 }
 
-/** `failure` makes the error for a message that did not complete. */
+/** Builds a `MessageStream` from a source of events. `failure` makes the error for a message that did not complete. */
 export function messageStream<T>(
   events: () => AsyncIterable<StreamEvent<T>>,
   failure: (end: EndEvent) => Error,
 ): MessageStream<T> {
   const textOf = ({ data }: ChunkEvent<T>): string => (typeof data === 'string' ? data : '');
-  /** Yields the chunks that count after each event, and the one that it has added. */
+  /** After each event, yields the chunks that are not discarded, and the chunk that the event has added, if any. */
   async function* follow(): AsyncGenerator<readonly [kept: readonly ChunkEvent<T>[], added?: ChunkEvent<T>]> {
     let kept: ChunkEvent<T>[] = [];
     for await (const event of events()) {

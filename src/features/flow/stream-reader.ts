@@ -1,4 +1,7 @@
-/** Reads the stream of a message page by page, wherever it is. */
+/**
+ * Reads the stream that a message's handler writes with `ctx.write`, page by page. It goes through a `MessageAccess`, so it works
+ * for an embedded flow, a cluster and a remote client.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   CancelledError,
@@ -14,6 +17,7 @@ import { type MessageAccess, type MessagePart, Stop } from './message-access.ts'
 import { aMessageId } from './send-options.ts';
 import { type EndEvent, messageStream, type MessageStream, type StreamEvent, type StreamOptions } from './stream-events.ts';
 
+/** The polling interval while a message is on its way between partitions. */
 const TRANSFER_MS = 20;
 
 const RULES = {
@@ -38,7 +42,7 @@ export function unknownMessage(id: string): SkeinError {
   );
 }
 
-/** A cursor is the number of a batch and the position in it. */
+/** Yields the events of a stream until its message has ended. A cursor is `<batch number>.<index in the batch>`. */
 async function* eventsOf(
   access: MessageAccess,
   id: string,
@@ -52,7 +56,7 @@ async function* eventsOf(
     let part = choosePart(id, await access.parts(id), agent);
     if (after !== undefined && part.isComplete && first > (part.batches ?? 0))
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
-    // `checked`: the last batch when the message was looked up because nothing followed.
+    // `last` is the last batch read. `checked` is its value when the message's state was last looked up after an empty page.
     for (let [last, checked] = [first - 1, -1]; ;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);

@@ -1,4 +1,7 @@
-/** Reads the streams of one flow. Those that have readers are followed through the commits, so that a live reader costs no query. */
+/**
+ * Serves reads of the message streams (`ctx.write`) of one flow. For each stream that has readers, a tail caches the newest
+ * batches from the commits, so that a live reader costs no query. Readers that are further behind read from the store.
+ */
 import type { Json } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { CHUNK_TABLE, chunkKey, FLOW_ROOM, ITEM_TABLE, type OpenPart, parseChunkKey } from './core/index.ts';
@@ -9,7 +12,7 @@ import type { FlowPort } from './port.ts';
 const RECENT_BATCHES_MAX = 16;
 const RECENT_CHARS_MAX = 64 * 1024;
 const PAGE_BATCHES_MAX = 64;
-const PAGE_CHARS_MAX = 256 * 1024; // beyond the first batch
+const PAGE_CHARS_MAX = 256 * 1024; // a page always has its first batch, even if that is larger
 const UNUSED_MS = 10_000;
 
 interface Tail {
@@ -27,7 +30,7 @@ interface Tail {
 
 export class StreamTails {
   readonly #port: FlowPort;
-  /** By item. */
+  /** By item key, which is `<agent>/<message id>`. */
   readonly #tails = new Map<string, Tail>();
   #sweptAt = 0;
 
@@ -35,7 +38,10 @@ export class StreamTails {
     this.#port = port;
   }
 
-  /** Waits until there is a batch after the cursor, or the item has ended. Null if it was stopped first. */
+  /**
+   * Waits until there is a batch after the cursor, or the agent has finished the message. Resolves with null if `stop` is stopped
+   * first.
+   */
   async read({ id, agent, after }: StreamCursor, stop: Stop): Promise<StreamPage | null> {
     const key = `${agent}/${id}`;
     while (!stop.isStopped) {
@@ -67,7 +73,7 @@ export class StreamTails {
     for (const [key, { waiters, usedAt }] of this.#tails) if (waiters.size === 0 && now - usedAt > UNUSED_MS) this.#drop(key);
   }
 
-  /** It takes commits from the start, so that none is missed while the actor is asked. */
+  /** Creates a tail. It is registered before the actor is queried, so that it misses no commit meanwhile. */
   #follow(key: string, id: string, agent: string): Tail {
     const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
@@ -99,7 +105,7 @@ export class StreamTails {
     [tail.last, tail.recent.length, tail.chars] = [last, 0, 0];
   }
 
-  /** Its readers continue from the store. */
+  /** Removes a tail. Its readers continue from the store. */
   #drop(key: string): void {
     const tail = this.#tails.get(key);
     if (tail === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * Takes what the handler of one message publishes to the actor: in order, in batches, and exactly once. It outlives a run, and repeats
- * a write whose commit has failed, so that a finished step need not run again for its chunks.
+ * Sends the chunks, status and attributes that a handler publishes to the flow actor: in order, in batches, and exactly once.
+ * There is one writer for each item (a message at an agent). It outlives a run and repeats a write whose commit has failed, so
+ * that a finished step need not run again for its chunks.
  */
 import { backoffMs } from '../../core/structures/retry.ts';
 import type { Attributes, StreamWrite } from './core/index.ts';
@@ -9,8 +10,8 @@ import type { FlowPort } from './port.ts';
 import { unrecorded } from './promise-graph.ts';
 
 const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
-const BATCH_CHARS_MAX = 60_000; // one larger chunk goes alone, as a blob
-/** The first batches go at once. After them a pause lets one record hold several tokens. */
+const BATCH_CHARS_MAX = 60_000; // a chunk that is larger than this is sent alone, as a blob
+/** The first batches are sent at once. After them, a pause between batches lets one record hold several tokens. */
 const EAGER_BATCHES = 4;
 const PAUSE_MS = 40;
 /** With many streams the pause grows, so that together they write at most this often. */
@@ -49,7 +50,7 @@ export class StreamWriters {
     return writer;
   }
 
-  /** Of an item that has ended, or without one all. */
+  /** Closes the writer of an item that has ended or, without `item`, all writers. */
   close(item?: string): void {
     if (item === undefined) this.#isClosed = true;
     if (this.#byItem.size === 0) return;
@@ -61,7 +62,7 @@ export class StreamWriters {
 }
 
 export class StreamWriter {
-  /** The parts of steps that have succeeded, but whose results the store has not confirmed. */
+  /** The positions of the steps that have written chunks and succeeded, but whose results the store has not confirmed. */
   readonly unstored: Set<number> = new Set();
   readonly #item: string;
   readonly #all: StreamWriters;
@@ -79,7 +80,7 @@ export class StreamWriter {
     this.#all = all;
   }
 
-  /** Null if there is room for more; otherwise it resolves when there is. */
+  /** Queues a write. Returns null if the buffer has space for more, and otherwise a promise that resolves when it has. */
   add(published: Published): Promise<void> | null {
     if (this.#isClosed) return null;
     this.#queue.push(published);
@@ -88,7 +89,7 @@ export class StreamWriter {
     return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#room ??= Promise.withResolvers()).promise;
   }
 
-  /** Resolves when everything is durable, or can no longer be stored. Null if nothing is waiting. */
+  /** Returns a promise that resolves when everything is durable or can no longer be stored, or null if nothing is waiting. */
   flush(): Promise<void> | null {
     this.#isUrgent = this.#sending !== null;
     this.#endPause?.();
@@ -105,7 +106,7 @@ export class StreamWriter {
   async #sendAll(): Promise<void> {
     const all = this.#all;
     all.active += 1;
-    await Promise.resolve(); // for what the handler writes in the same turn
+    await Promise.resolve(); // lets further writes of the same turn join the first batch
     while (this.#queue.length > 0) {
       const startedAt = all.port.now();
       // oxlint-disable-next-line no-await-in-loop -- in order
@@ -154,7 +155,7 @@ export class StreamWriter {
         // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars);
       } catch {
-        // The host reports why its storage fails.
+        // Retry below. The host itself reports why its storage fails.
       }
       // oxlint-disable-next-line no-await-in-loop -- until it succeeds
       await this.#pause(backoffMs(failures, RETRY_MS, RETRY_MS_MAX));

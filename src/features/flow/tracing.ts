@@ -15,7 +15,7 @@ export interface TraceSource {
   readonly partition: number | undefined;
 }
 
-/** Calls `send` with the context that the message is to carry. */
+/** Wraps `send` in a producer span, and calls it with the trace context that the message is to carry. */
 export function traceSend<R extends { readonly id: string }>(
   source: TraceSource | undefined,
   input: TraceContext & { readonly id: string; readonly type: string },
@@ -37,12 +37,15 @@ export function traceSend<R extends { readonly id: string }>(
 
 /** The span of one run of a handler. */
 export class RunTrace {
-  /** What the actor has to store as the parent of the run's messages. Absent if they can keep that of its own message. */
+  /**
+   * The packed trace context that the actor stores as the parent of the run's messages. Undefined if they can keep the context of
+   * the run's own message.
+   */
   readonly packed: string | undefined;
   readonly #span: Span;
   readonly #used: Record<string, number> = {};
 
-  /** Null without a tracer provider. */
+  /** Starts the span of a run. Returns null if no tracer provider is registered. */
   static start(source: TraceSource, agent: string, payload: AgentPayload): RunTrace | null {
     const { message, trace, attempt, run, edition } = payload;
     const parent = trace === undefined ? message : unpackTrace(trace);
@@ -93,7 +96,7 @@ export class RunTrace {
     } catch (error) {
       failWith(span, (error as Error).cause ?? error);
       span.end();
-      // A failure has no outcome that could name the span for the log.
+      // A failed run has no outcome that could carry its trace context, so send that to the actor separately, for the log.
       if (!signal.aborted) await link.request({ do: 'trace' }, 0).catch(() => {});
       throw error;
     } finally {

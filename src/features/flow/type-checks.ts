@@ -2,7 +2,7 @@
 import type { Contract } from '../../core/protocol/index.ts';
 import type { FlowMessage } from './core/index.ts';
 
-/** A contract with one of the types `Types`, or one whose type is only known at run time. */
+/** Accepts a contract whose type name `N` is one of `Types`, or is only known at run time. */
 export type Accepted<N extends string, Types extends string> = { readonly type: Types } | (string extends N ? unknown : never);
 
 /** A message of one of the contracts `C`. Comparing its `type` narrows its `data`. */
