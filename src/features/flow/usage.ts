@@ -73,7 +73,7 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
   return { ...counts, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
 }
 
-/** What a report counts against budgets. Throws an `InvalidDataError` if it is invalid. */
+/** Validates a report, and returns the amounts that count against budgets. Throws an `InvalidDataError` if it is invalid. */
 export function acceptSpend(report: SpendReport): Required<Spend> {
   const problem = findInvalidSpend(report);
   if (problem !== null) throw new InvalidDataError(problem);

@@ -1,6 +1,6 @@
 /**
- * The values of steps, state and signals. JSON is stored as it is. Any other value is stored as superjson, whose data stays readable
- * and keeps its property names, so that encrypted fields are still found.
+ * Encodes and decodes the values of steps, state and signals. Plain JSON is stored as it is. Any other value is stored as
+ * superjson, whose data stays readable and keeps its property names, so that encrypted fields are still found.
  */
 import { types } from 'node:util';
 import { SuperJSON, type SuperJSONResult } from 'superjson';
@@ -65,13 +65,13 @@ export function encodeValue(value: unknown, what: string): Json {
   }
 }
 
-/** May return `stored` itself, or parts of it. */
+/** The value of a stored form. It may be `stored` itself or share parts with it. */
 export function decodeValue(stored: Json): unknown {
   if (!isEncoded(stored)) return stored;
   return serializer.deserialize({ json: getField(stored, 'value'), meta: getField(stored, TYPES_FIELD) } as SuperJSONResult);
 }
 
-/** A stored value as plain JSON, for people: a date is its ISO text, a map its entries, and bytes are base64. */
+/** A stored value as plain JSON, for display: a date is its ISO text, a map its entries, and bytes are base64. */
 export function readableValue(stored: unknown): unknown {
   return isEncoded(stored) ? getField(stored, 'value') : stored;
 }
@@ -90,7 +90,10 @@ function addBytes(name: string, isApplicable: (value: unknown) => boolean, fromB
   serializer.registerCustom({ isApplicable: isApplicable as never, serialize, deserialize }, name);
 }
 
-/** Refuses what superjson would drop or turn into a plain object, and bounds its work. */
+/**
+ * Copies a value before it is serialized. Rejects what superjson would drop or turn into a plain object, and limits size and
+ * depth.
+ */
 class ValueCopier {
   readonly #what: string;
   readonly #path: (string | number)[] = [];

@@ -1,4 +1,7 @@
-/** The promise of a sleep, a call or a wait for a signal, which notices when it is awaited. */
+/**
+ * The promise that a handler gets for a sleep, a call or a signal wait. It reports when it is awaited, so that the flow knows
+ * when to suspend the handler.
+ */
 import { markPassive } from './promise-graph.ts';
 
 type Reaction<T, A> = ((value: T) => A | PromiseLike<A>) | null;

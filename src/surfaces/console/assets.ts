@@ -1,4 +1,7 @@
-/** The files of the console's page, and the content security policy under which they run. None of them holds data. */
+/**
+ * Serves the static files of the web console, and defines the content security policy under which they run. None of them contains
+ * user data, so they need no authentication.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { AGENT_STATES } from '../../features/mesh/index.ts';
@@ -28,7 +31,7 @@ const TYPES: Readonly<Record<string, string>> = { '.js': 'text/javascript', '.cs
 const COLORS = Object.entries(TOKENS).map(([name, [light, dark]]) => `--${name}:light-dark(${light},${dark})`);
 let files: Promise<Files> | undefined;
 
-/** Null for a path that is no file of the page. */
+/** The file for a URL path, or null if the path is not one of the console's files. */
 export async function assetOf(path: string): Promise<Asset | null> {
   if (path === '/') return { type: 'text/html; charset=utf-8', text: PAGE };
   const name = path === '/console.css' ? 'app.css' : /^\/page\/([^/]+)$/.exec(path)?.[1];
@@ -57,6 +60,7 @@ async function loadFiles(): Promise<Files> {
   return new Map(await Promise.all((await readdir(directory)).map(read)));
 }
 
+/** The labels of a mesh's agent classes, by class number. */
 const CLASSES = ['A edge', 'B serverless', 'C persistent', 'D GPU', 'E local', 'F people'];
 const BOOT: Boot = { palettes: [palette(0), palette(1)], states: AGENT_STATES, classes: CLASSES };
 const ICON = encodeURIComponent(

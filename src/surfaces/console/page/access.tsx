@@ -1,4 +1,4 @@
-/** Signing in with the identity provider, signing out, and passkeys. */
+/** The console's components for signing in with the identity provider, signing out, and registering and using passkeys. */
 import type { Recover } from './api.ts';
 import {
   type Area,
@@ -27,7 +27,7 @@ interface Answer<T> {
 
 const post = <T,>(url: string, body: unknown = {}): Promise<T> => call(url, { method: 'POST', body });
 
-/** Reads again when `version` changes. */
+/** Fetches the JSON at a URL, and again whenever `version` changes. */
 function useAnswer<T>(url: string, version = 0): Answer<T> {
   const [state, setState] = useState<Answer<T>>({});
   useEffect(() => {
@@ -59,7 +59,7 @@ function Account(): View {
   const { how, roles } = useSession().person;
   const { data } = useAnswer<Methods>('/auth/methods');
   const { problem, start } = useAction();
-  // Reloading leaves none of the data in the page.
+  // Reload after signing out, so that no data stays in the page.
   const signOut = (): unknown => start(() => post('/auth/logout').then(() => location.reload()));
   return (
     <>
@@ -140,6 +140,7 @@ async function fromAuthenticator(ask: () => Promise<Credential | null>): Promise
   }
 }
 
+/** When the server demands a passkey, prompts for it and returns the header with which to repeat the request. */
 const recover: Recover = async (problem) => {
   if (problem.code !== 'passkey-required') return null;
   const { publicKey } = problem as Problem & { readonly publicKey: PublicKeyCredentialRequestOptionsJSON };

@@ -1,8 +1,10 @@
-/** The actions of `POST /act`, which restrict or heal and answer in sentences. */
+/**
+ * Sends commands for the mesh, such as `heal` and `freeze`, to `POST /act`, and shows the server's reply, which is lines of text.
+ */
 import type { Answer } from './data.ts';
 import { call, problemOf, type View } from './ui.ts';
 
-/** With `plan`, the answer says what the action would do. */
+/** Runs a command. With `plan` it changes nothing, and the reply says what it would do. */
 export function act(args: readonly string[], plan = false): Promise<Answer> {
   return call<Answer>('/act', { method: 'POST', body: { args, plan } }).catch((error: unknown) => {
     const { detail, next = '' } = problemOf(error);

@@ -1,9 +1,11 @@
-/** Requests to the HTTP API. Paths are below `/api/v1`. */
+/**
+ * The console's low-level HTTP client. It adds the bearer token, turns failures into `ApiError`s, and parses server-sent events.
+ */
 import { Store } from './store.ts';
 import { token } from './token.ts';
 
 export interface Problem {
-  /** 0 if the server could not be reached. */
+  /** The HTTP status, or 0 if the server could not be reached. */
   readonly status: number;
   readonly code: string;
   readonly detail: string;
@@ -27,7 +29,7 @@ export interface ApiRequest {
   readonly signal?: AbortSignal;
 }
 
-/** Called for a refused request. If it returns headers, such as the proof of a passkey, the request is repeated once with them. */
+/** Called for a rejected request. If it returns headers, such as a passkey assertion, the request is repeated once with them. */
 export type Recover = (problem: Problem, url: string, request: ApiRequest) => Promise<Readonly<Record<string, string>> | null>;
 
 export const recoveries: Recover[] = [];
@@ -35,12 +37,12 @@ export const recoveries: Recover[] = [];
 export const signedOut = new Store(false);
 export const UNREACHABLE: Problem = { status: 0, code: 'unreachable', detail: 'The server has stopped or is unreachable.' };
 
-/** The JSON of any URL of this server. Throws an `ApiError`. */
+/** Fetches the JSON at a URL of this server. Throws an `ApiError`. */
 export async function call<T>(url: string, request?: ApiRequest): Promise<T> {
   return (await (await send(url, request)).json()) as T;
 }
 
-/** Resolves only with a successful response. */
+/** Resolves with a successful response. Throws an `ApiError` for any other. */
 export async function send(url: string, request: ApiRequest = {}, isRepeat = false): Promise<Response> {
   const { method = 'GET', body, signal = null } = request;
   const bearer = token.value;
@@ -78,7 +80,7 @@ export interface ServerEvent {
   readonly data: unknown;
 }
 
-/** The server-sent events of a response. `onBytes` is also called for heartbeats. */
+/** Parses the server-sent events of a response. `onBytes` is called whenever data arrives, even a heartbeat. */
 export async function* eventsOf(response: Response, onBytes: () => void): AsyncGenerator<ServerEvent> {
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';

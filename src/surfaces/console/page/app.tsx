@@ -1,5 +1,8 @@
-/** Starts the console: signs in, and then draws the frame. */
-import './styles/index.css'; // first, so that a component's own rules come later
+/**
+ * The entry point of the web console. It shows the sign-in form until the server accepts the credentials, and then the main frame
+ * with the views.
+ */
+import './styles/index.css'; // imported first, so that each component's own rules override these
 import { render } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { recoveries, signedOut } from './api.ts';

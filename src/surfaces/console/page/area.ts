@@ -1,4 +1,7 @@
-/** What a file in `views/` adds to the console. */
+/**
+ * The plug-in interface of the console. An area is one feature, such as runs or the inbox, and a file in `views/` exports it with
+ * the views and other parts that it adds.
+ */
 import type { Recover } from './api.ts';
 import type { View } from './figures.ts';
 import type { Place } from './router.ts';
@@ -11,15 +14,15 @@ export interface ViewProps<Name extends string = never> {
 type Part = () => View | null;
 
 export interface Area {
-  /** By pattern, such as `/runs/:run`. The first segment names the section of the navigation. */
+  /** The views by path pattern, such as `/runs/:run`. The first segment names the section of the navigation. */
   readonly views?: Readonly<Record<string, (props: ViewProps<string>) => View>>;
-  /** By section: a hook for the number in the navigation. */
+  /** By section: a hook that returns the count to show beside it in the navigation. */
   readonly counts?: Readonly<Record<string, () => number | string | undefined>>;
-  /** At the right end of the top bar. */
+  /** Shown at the right end of the top bar. */
   readonly Toolbar?: Part;
-  /** Above every view. */
+  /** Shown above every view. */
   readonly Banner?: Part;
-  /** In the dialog that shows the person. */
+  /** Shown in the account dialog. */
   readonly Account?: Part;
   /** Replaces the sign-in form, which it receives as `children`. */
   readonly SignIn?: (props: { readonly children: View }) => View;

@@ -1,16 +1,28 @@
 /**
- * Where the agents of a mesh are on its map: one cell for each, in a place that never changes, so that people learn where things are.
- * Healthy: a full cell, brighter the longer its agent takes. Lost: only its frame. What shines is larger. Pure; also runs in a browser.
+ * Renders the map of a mesh into a palette-indexed bitmap. The agents of a mesh are grouped into clusters, and clusters into
+ * sectors. Each agent is a small square (a cell) at a fixed position, so that operators learn where things are. Pure, and also
+ * runs in a browser.
+ *
+ * The input has one byte for each agent. Its upper five bits are the agent's impedance (how long it needs to get ready) on a
+ * logarithmic scale, which selects the shade. Its lowest three bits are its state, which selects the colour and the shape:
+ *
+ *   0  ready      a filled square
+ *   1  transit    a larger square (an operation is on its way to the agent)
+ *   2  conflict   a larger square
+ *   3  frozen     a hatched square
+ *   4  lost       only an outline
+ *   5  person     a filled square (the agent stands for a person)
  */
 const CELL = 4;
-const ACROSS = 5; // agents and clusters side by side
+const ACROSS = 5; // agents per row of a cluster, and clusters per row of a sector
 const CLUSTER_GAP = 2;
 const SECTOR_GAP = 12;
 const SECTORS_ACROSS = 10;
+/** The byte of a position that has no agent. */
 const NOBODY = 255;
 export const SHADES = 8;
 
-/** Of each sector: its box in pixels, and how many of its agents are in which state. */
+/** The bounding box of a sector in pixels. `counts` has the number of its agents in each state, indexed by state. */
 export interface SectorBox {
   readonly left: number;
   readonly top: number;
@@ -22,12 +34,14 @@ export interface SectorBox {
 export interface CellMap {
   readonly width: number;
   readonly height: number;
-  /** 0 for the ground, else 1 + state * SHADES + shade. */
+  /** Palette indexes, row by row: 0 for the background, otherwise `1 + state * SHADES + shade`. */
   readonly pixels: Uint8Array;
   readonly sectors: readonly SectorBox[];
 }
 
-/** `cells`: by sector, cluster of the sector and place in it: state in the lowest three bits, impedance in the others. */
+/**
+ * Lays out and draws the map. `cells` has one byte for each agent, ordered by sector, then cluster, then position in the cluster.
+ */
 export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerCluster: number): CellMap {
   const sectors = cells.length / (clustersPerSector * agentsPerCluster);
   const down = Math.ceil(agentsPerCluster / ACROSS);
@@ -59,21 +73,24 @@ export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerC
 
 function fill(pixels: Uint8Array, width: number, x: number, y: number, cell: number): void {
   const state = cell & 7;
+  // Reduce the 32 impedance steps to 8 shades.
   const shade = Math.min(SHADES - 1, (cell >> 3) >> 2);
   const color = 1 + state * SHADES + shade;
+  // States 1 (transit) and 2 (conflict) are drawn larger, to stand out.
   const size = state === 1 || state === 2 ? CELL : CELL - 1;
   for (let dy = 0; dy < size; dy++)
     for (let dx = 0; dx < size; dx++) {
       const isInside = dx > 0 && dy > 0 && dx < size - 1 && dy < size - 1;
+      // State 4 (lost) is only an outline.
       if (state === 4 && isInside) continue;
-      if (state === 3 && (dx + dy) % 3 === 0) continue; // frozen: cut through
+      if (state === 3 && (dx + dy) % 3 === 0) continue; // state 3 (frozen) is hatched
       pixels[(y + dy) * width + x + dx] = color;
     }
 }
 
-/** The map's colours and names, which the server embeds in the page. */
+/** The map's colours and the names of agent states and classes, which the server embeds in the page. */
 export interface Boot {
-  /** By number of a pixel, light and dark. */
+  /** The colour for each palette index, in the light and in the dark theme. */
   readonly palettes: readonly [readonly string[], readonly string[]];
   readonly states: readonly string[];
   readonly classes: readonly string[];

@@ -1,18 +1,23 @@
-/** One operation in two pictures: who was told when so that all are ready at T, and when they were there. */
+/**
+ * Two SVG charts of a mesh's last operation, in which many agents act at a common target time T. The dispatch chart shows when
+ * each class of agents was sent the operation (`toldMs`) and when it was ready. The arrival chart is a histogram of the commit
+ * times around T.
+ */
 import type { Boot } from './cells.ts';
 import type { Operation } from './data.ts';
 import { whole, type View } from './figures.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 
-const FROM_MS = -10; // of the arrival; half a millisecond each
+const FROM_MS = -10; // the arrival histogram starts 10 ms before T, and has bins of `STEP_MS`
 const STEP_MS = 0.5;
 const [WIDTH, HEIGHT] = [640, 160];
 
 export function Formation({ last, boot }: { readonly last: Operation; readonly boot: Boot }): View {
   const [left, right] = [76, 612];
+  // Class 5 is people, who take no part in timed operations.
   const classes = last.classes.filter(({ agentClass, told }) => agentClass < 5 && told > 0);
   const most = Math.max(50, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
-  // To the left is earlier, on a scale that shows milliseconds and seconds alike.
+  // Earlier is further left. The scale is logarithmic, so that it shows both milliseconds and seconds.
   const x = (ms: number): number => right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + most / 10)) * (right - left);
   const row = (i: number): number => 16 + (i * (HEIGHT - 50)) / Math.max(1, classes.length - 1);
   const middle = (HEIGHT - 34) / 2;

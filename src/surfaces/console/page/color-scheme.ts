@@ -1,4 +1,4 @@
-/** Light or dark: the system's choice, unless the person chose the other. */
+/** The console's light or dark theme. It follows the system's preference, unless the user has switched to the other theme. */
 import { Store } from './store.ts';
 
 const KEY = 'skein-theme';

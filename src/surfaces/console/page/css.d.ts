@@ -1,2 +1,2 @@
-/** The bundler collects imported style sheets. */
+/** Lets TypeScript accept imports of style sheets, which the bundler collects. */
 declare module '*.css';

@@ -1,10 +1,10 @@
-/** The parts of the numbered mesh's state that the page shows. */
+/** The types of the console's mesh view: the state of the mesh that `skein mesh up` runs, and the reply to a command. */
 import type { Schema } from './routes.ts';
 
 export type Mesh = Schema<'NumberedMesh'>;
 export type Operation = NonNullable<Mesh['last']>;
 
-/** What a verb answered: its document, and whether it did it. */
+/** The reply of `POST /act`: whether the command succeeded, the lines of text to show (`says`), and a suggested next command. */
 export interface Answer {
   readonly ok: boolean;
   readonly says: readonly string[];

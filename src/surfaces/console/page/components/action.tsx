@@ -9,7 +9,7 @@ import { Failure } from './states.tsx';
 
 export interface Confirmation {
   readonly title: string;
-  /** The consequences, and any further inputs, which need a `name`. */
+  /** Explains the consequences. It may contain further inputs, each of which needs a `name`. */
   readonly body?: Content;
   readonly comment?: 'optional' | 'required';
 }
@@ -20,14 +20,17 @@ export interface ActionProps<T> {
   /** Receives the dialog's comment and its named inputs. Throws to report a failure. */
   readonly run: (comment: string, fields: Readonly<Record<string, string>>) => Promise<T>;
   readonly confirm?: Confirmation;
-  /** The message after success. */
+  /** The toast to show after success. */
   readonly done?: string | ((result: T) => Content);
   readonly kind?: 'primary' | 'danger';
-  /** Why it cannot be used now. */
+  /** Disables the button, with the reason to show. */
   readonly disabled?: string | false;
 }
 
-/** A dialog keeps the `run` that it was opened with, so that it confirms what the person saw. */
+/**
+ * A button that runs an action. Its dialog keeps the `run` that it was opened with, so that it confirms exactly what the user
+ * saw.
+ */
 export function Action<T>(props: ActionProps<T>): View {
   const { label, role, confirm, kind = '', disabled } = props;
   const reason = useRefusal(role) || disabled || '';
@@ -57,11 +60,11 @@ export function Action<T>(props: ActionProps<T>): View {
 export interface ActionState {
   readonly isPending: boolean;
   readonly problem: Problem | null;
-  /** Ignored while pending. Afterwards everything on screen is read again. */
+  /** Runs `work`, unless an action is already pending. Afterwards all data on screen is reloaded. */
   readonly start: (work: () => Promise<unknown>) => Promise<void>;
 }
 
-/** The state of an action, for forms that `Action` does not fit. */
+/** The state of an action, for forms that cannot use the `Action` button. */
 export function useAction(): ActionState {
   const [state, setState] = useState<Omit<ActionState, 'start'>>({ isPending: false, problem: null });
   const now = useRef({ isPending: false, isShown: true }).current;

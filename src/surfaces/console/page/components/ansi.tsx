@@ -1,4 +1,7 @@
-/** Terminal output with its colours. Each colour becomes the theme's nearest readable one, so no sequence can hide text. */
+/**
+ * Renders terminal output with its ANSI colours. Each colour becomes the theme's nearest readable one, so no escape sequence can
+ * hide text.
+ */
 import Anser from 'anser';
 import { type View, visible } from '../figures.ts';
 import './code-colors.css';
@@ -11,7 +14,7 @@ const OTHER_ESCAPE = /\u001b(?!\[[\d;]*m)/g;
 /* oxlint-enable no-control-regex */
 
 export function Ansi({ text }: { readonly text: string }): View {
-  // What a progress bar would overwrite stays, on a line of its own.
+  // Text that a progress bar would overwrite with a carriage return is kept, on a line of its own.
   const colored = text.replaceAll(CURSOR_SEQUENCE, '').replaceAll(OTHER_ESCAPE, visible).replaceAll(/\r\n?/g, '\n');
   const draw = ({ content, fg, bg, decorations }: Anser.AnserJsonEntry): View => {
     const styles = [nearestHue(fg) || nearestHue(bg), ...decorations].filter(Boolean);
@@ -20,7 +23,7 @@ export function Ansi({ text }: { readonly text: string }): View {
   return <>{Anser.ansiToJson(colored, { remove_empty: true }).map(draw)}</>;
 }
 
-/** `color` is like `0, 187, 0`. Empty for a grey. */
+/** The name of the nearest hue for an RGB colour such as `0, 187, 0`, or an empty string for a grey. */
 function nearestHue(color: string | null): string {
   const channels = (color ?? '0').split(',').map(Number);
   const [least, most] = [Math.min(...channels), Math.max(...channels)];

@@ -1,18 +1,19 @@
-/** Modal dialogs and brief messages. */
+/** Modal dialogs and toast notifications. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Content, Tone, View } from '../figures.ts';
 import { Store, useStore } from '../store.ts';
 
 const TOAST_MS = 8000;
 
-/** Open while it is drawn. The browser keeps the focus inside, and Escape calls `onClose`. */
+/** A modal dialog that is open for as long as it is rendered. The browser keeps the focus inside, and Escape calls `onClose`. */
 export function Dialog(props: { readonly title: string; readonly onClose: () => void; readonly children: Content }): View {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     dialog.current!.showModal();
     const first = document.activeElement;
-    if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus(); // typing starts in the comment, not in a value
+    // Start in the comment field, not in a displayed value.
+    if (first?.closest('.code') != null) dialog.current!.querySelector('textarea')?.focus();
     return () =>
       queueMicrotask(() =>
         (opener?.isConnected === true ? opener : document.querySelector('main'))?.focus({ preventScroll: true }),
@@ -30,7 +31,7 @@ export function Dialog(props: { readonly title: string; readonly onClose: () => 
 export const overlay = new Store<View | null>(null);
 const toasts = new Store<readonly { readonly text: Content; readonly tone: Tone }[]>([]);
 
-/** A failure stays until it is dismissed. */
+/** Shows a toast. It disappears by itself, except for a failure, which stays until it is dismissed. */
 export function toast(text: Content, tone: Tone = 'ok'): void {
   const one = { text, tone };
   toasts.set([...toasts.value.filter((other) => other.text !== text), one]);

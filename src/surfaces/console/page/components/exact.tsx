@@ -1,4 +1,6 @@
-/** What a person approves: nothing is folded or clipped, and every invisible character is marked. */
+/**
+ * Shows text or JSON that a person is asked to approve. Nothing is folded or clipped, and every invisible character is marked.
+ */
 import { INVISIBLE } from '../../../../core/structures/invisible-text.ts';
 import { type Content, plural, type View } from '../figures.ts';
 import { Notice } from './layout.tsx';

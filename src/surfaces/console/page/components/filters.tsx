@@ -1,9 +1,9 @@
-/** Inputs whose value is a query parameter of the view. */
+/** A search box and a drop-down list whose values are stored in the query parameters of the current view. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { View } from '../figures.ts';
 import { linkHere, navigate, setQuery, useQuery } from '../router.ts';
 
-/** Applies on Enter and when cleared. `/` focuses the first one. */
+/** Applies its text on Enter and when it is cleared. The shortcut `/` focuses the first search box. */
 export function Search(props: { readonly label: string; readonly param?: string; readonly placeholder?: string }): View {
   const { label, param = 'q', placeholder = label } = props;
   const value = useQuery()[param] ?? '';
@@ -35,7 +35,7 @@ export function Select(props: {
   const { label, param } = props;
   const options = props.options.map((option) => (typeof option === 'string' ? [option, option] : option));
   const value = useQuery()[param] ?? options[0]?.[0] ?? '';
-  if (!options.some(([id]) => id === value)) options.push([value, value]); // a link may name what is not listed
+  if (!options.some(([id]) => id === value)) options.push([value, value]); // a link may contain a value that is not listed
   return (
     <label class="select">
       {label}

@@ -1,4 +1,6 @@
-/** The grammars of common languages: a chunk of its own. */
+/**
+ * Tokenizes source code for syntax highlighting. The grammars are large, so this module is a separate chunk that loads on demand.
+ */
 import { common, createLowlight } from 'lowlight';
 
 export interface Token {
@@ -12,7 +14,7 @@ const LINE_CHARS_MAX = 2000;
 const lowlight = createLowlight(common);
 lowlight.registerAlias({ xml: ['vue', 'svelte', 'htm'], python: ['pyi'], json: ['jsonl', 'json5'] });
 
-/** The tokens of each line. Null for an unknown language or minified code. */
+/** The tokens of each line. Returns null for an unknown language or minified code. */
 export function tokenize(language: string, lines: readonly string[]): Token[][] | null {
   if (!lowlight.registered(language) || lines.some(({ length }) => length > LINE_CHARS_MAX)) return null;
   const { children } = lowlight.highlight(language, lines.join('\n'));
@@ -29,7 +31,7 @@ export function tokenize(language: string, lines: readonly string[]): Token[][] 
       tokens.at(-1)!.push({ text, kind });
     }
   }
-  // A reviewer must see the text itself, whatever a grammar makes of it.
+  // A reviewer must see the exact text, so reject tokens that do not reproduce the lines or that split a surrogate pair.
   if (tokens.length !== lines.length || tokens.flat().some(({ text }) => /\p{Cs}/u.test(text))) return null;
   return lines.every((line, i) => tokens[i]!.map(({ text }) => text).join('') === line) ? tokens : null;
 }

@@ -21,14 +21,14 @@ interface Link {
 export interface Route {
   readonly points: readonly Point[];
   readonly label?: Point;
-  /** It closes a cycle. */
+  /** Whether the edge leads backwards, closing a cycle. */
   readonly isBack: boolean;
 }
 
 export interface GraphLayout extends Size {
   /** The centre of each node that has an edge. */
   readonly centres: ReadonlyMap<string, Point>;
-  /** In the order of the edges. */
+  /** One route for each edge, in the same order. */
   readonly routes: readonly Route[];
 }
 
@@ -42,7 +42,7 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
   const graph = new Graph({ multigraph: true });
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 8, ranksep: 64, marginx: MARGIN, marginy: MARGIN });
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
-  // Dagre keeps nodes in plain objects, where a name such as `constructor` is taken.
+  // Dagre keeps nodes in plain objects, where an id such as `constructor` would collide, so use generated names.
   const nameOf = (id: string): string => `n${ids.indexOf(id)}`;
   const widthOf = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
   const looped = new Set(edges.flatMap(({ from, to }) => (from === to ? [from] : [])));
@@ -52,7 +52,7 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
       graph.setEdge(nameOf(edge.from), nameOf(edge.to), { width: widthOf(edge), height: 12, labelpos: 'c' }, `e${i}`);
   layout(graph);
   const centres = new Map(ids.map((id) => [id, graph.node(nameOf(id)) as Point]));
-  // By its centre: the width of each column of nodes or labels.
+  // The width of each column of nodes or labels, by the x coordinate of its centre.
   const columns = new Map(Array.from(centres.values(), ({ x }) => [x, node.width]));
   for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size))
     columns.set(x, Math.max(width, columns.get(x) ?? 0));
@@ -85,7 +85,7 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
   };
 }
 
-/** A long edge runs between two rows. */
+/** The plain grid layout. An edge that spans several columns runs in the gap between two rows. */
 function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
   const gap = isDense ? { x: 26, y: 4 } : { x: 56, y: 16 };
   const centreOf = ({ x, y }: Point): Point => ({
@@ -123,7 +123,10 @@ function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node:
   return { centres, routes, width: last('x') + node.width / 2 + MARGIN, height: last('y') + node.height / 2 + MARGIN };
 }
 
-/** An edge that leads back has ports of its own, so that its arrow is not taken for that of another. */
+/**
+ * Routes an edge between two nodes. A backward edge attaches lower down, so that its arrow is not confused with that of a forward
+ * edge.
+ */
 function connect(from: Point, between: readonly Point[], to: Point, { width, height }: Size): Route {
   const isBack = to.x < from.x;
   const [side, down] = isBack ? [-width / 2, height / 4] : [width / 2, 0];

@@ -21,7 +21,7 @@ export interface GraphEdge {
   readonly from: string;
   readonly to: string;
   readonly label?: string;
-  /** Such as the critical path. */
+  /** Highlights the edge, as for a critical path. */
   readonly strong?: boolean;
 }
 
@@ -31,7 +31,7 @@ export interface GraphProps {
   readonly edges: readonly GraphEdge[];
   /** The id of the selected node. */
   readonly current?: string;
-  /** Of a node, in pixels. */
+  /** The width of a node, in pixels. */
   readonly width?: number;
 }
 

@@ -12,7 +12,8 @@ const tokenizer = new Store<typeof tokenize | null>(null);
 export function useHighlighter(language: string): Highlighter {
   const loaded = useStore(tokenizer);
   useEffect(() => {
-    if (language !== '') import('./grammars.ts').then((module) => tokenizer.set(module.tokenize)).catch(() => {}); // offline, it stays plain
+    // If loading fails, the text stays plain.
+    if (language !== '') import('./grammars.ts').then((module) => tokenizer.set(module.tokenize)).catch(() => {});
   }, [language]);
   return useMemo(() => (lines) => loaded?.(language, lines) ?? lines.map((text) => [{ text }]), [loaded, language]);
 }

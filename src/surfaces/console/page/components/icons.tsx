@@ -1,4 +1,4 @@
-/** Line icons on a grid of 20. */
+/** The console's line icons, as SVG paths on a 20 by 20 grid. */
 import type { View } from '../figures.ts';
 
 const PATHS = {

@@ -5,12 +5,12 @@ import { linkHere, useQuery } from '../router.ts';
 
 export interface PageHeaderProps {
   readonly title: string;
-  /** The views above this one, as label and href. Escape leads to the last. */
+  /** The breadcrumbs, as label and href. Escape goes to the last one. */
   readonly trail?: readonly (readonly [label: string, href: string])[];
-  /** Beside the title, such as a badge. */
+  /** Shown beside the title, such as a badge. */
   readonly status?: Content;
   readonly lede?: Content;
-  /** The actions. */
+  /** The page's action buttons. */
   readonly children?: Content;
 }
 
@@ -40,16 +40,16 @@ export function PageHeader({ title, trail = [], status, lede, children }: PageHe
 export interface Stat {
   readonly label: string;
   readonly value: Content;
-  /** Small, after the value: a unit, or `of $5.00`. */
+  /** Small text after the value, such as a unit or `of $5.00`. */
   readonly note?: Content;
   readonly tone?: Tone;
-  /** Draws a bar; 1 is full. */
+  /** Draws a meter that is filled to this share, from 0 to 1. */
   readonly share?: number;
-  /** The list of what it counts. */
+  /** A link to the list of what the figure counts. */
   readonly href?: string | undefined;
 }
 
-/** Items that are false or null are left out. */
+/** A row of key figures. Items that are false or null are left out. */
 export function Stats({ items }: { readonly items: readonly (Stat | false | null)[] }): View {
   const tile = ({ label, value, note, tone, share, href }: Stat): View => (
     <div class={tone && `tone-${tone}`}>

@@ -1,4 +1,7 @@
-/** An agent's Markdown as elements. HTML stays text, an image becomes a link, and only web and mail addresses are linked. */
+/**
+ * Renders an agent's untrusted Markdown safely. HTML stays text, an image becomes a link, and only web and mail addresses are
+ * linked.
+ */
 import { type Node, Parser } from 'commonmark';
 import { useMemo } from 'preact/hooks';
 import { type Content, type View, visible } from '../figures.ts';

@@ -10,7 +10,7 @@ export interface LoadProps<T> {
   readonly children: (data: T) => Content;
 }
 
-/** `children` is called while drawing, so it must not use hooks itself. */
+/** Renders a resource according to its state. `children` is called as a plain function, so it must not use hooks. */
 export function Load<T>({ of, empty, children }: LoadProps<T>): View {
   const { state, data, problem, reload } = of;
   const isEmpty =
@@ -39,7 +39,7 @@ export function Load<T>({ of, empty, children }: LoadProps<T>): View {
   );
 }
 
-/** `command` is what would fill the view. */
+/** The placeholder for an empty view. `command` is a CLI command that would create something to show. */
 export function Empty(props: { readonly title: string; readonly command?: string; readonly children?: Content }): View {
   return (
     <div class="empty">

@@ -18,7 +18,7 @@ export interface Column<T> {
 export interface TableProps<T> {
   readonly label: string;
   readonly columns: readonly Column<T>[];
-  /** All rows, which the table pages itself, or else `paged`. */
+  /** All rows, which the table then pages itself. Pass either this or `paged`. */
   readonly rows?: readonly T[];
   readonly paged?: Paged<T>;
   readonly empty?: Content;
@@ -114,7 +114,10 @@ function grid<T>({ label, columns, rowKey, href, isCurrent }: TableProps<T>, row
   );
 }
 
-/** No column is ever cut off: a table that is too wide wraps its cells, and if that is not enough, each row becomes a card. */
+/**
+ * Fits a table to its container without cutting off a column. A table that is too wide wraps its cells, and if that is not
+ * enough, each row becomes a card.
+ */
 function Fitted({ label, children }: { readonly label: string; readonly children: View }): View {
   const box = useRef<HTMLDivElement>(null);
   const fit = (): void => {

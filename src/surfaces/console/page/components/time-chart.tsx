@@ -9,7 +9,7 @@ export interface TimeChartProps<T> {
   readonly shape: 'bars' | 'lines';
   readonly points: readonly T[];
   readonly total: T;
-  /** Later ones are drawn in front. Null is a gap. */
+  /** Later series are drawn in front. A null value leaves a gap. */
   readonly series: readonly { readonly name: string; readonly tone: Tone; readonly value: (point: T) => number | null }[];
   readonly format: (value: number) => string;
   readonly timeOf: (point: T) => string;

@@ -1,4 +1,7 @@
-/** The axis of a waterfall. It is linear, except that long idle times are shortened: a sleep of days would hide every step. */
+/**
+ * The time axis of a waterfall chart. It is linear, except that long idle periods are shortened, because a sleep of days would
+ * make every step invisible.
+ */
 
 const GAP_MS_MIN = 2000;
 const GAPS_MAX = 20;
@@ -7,9 +10,9 @@ type Interval = Readonly<Record<'from' | 'to', number>>;
 
 export interface TimeScale {
   readonly start: number;
-  /** The shortened times. */
+  /** The idle periods that are shortened. */
   readonly gaps: readonly Interval[];
-  /** From 0 to 1. */
+  /** The position of a time on the axis, from 0 to 1. */
   readonly shareAt: (time: number) => number;
   readonly timeAt: (share: number) => number;
 }

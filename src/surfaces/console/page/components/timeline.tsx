@@ -1,4 +1,7 @@
-/** A waterfall: nested lanes with bars on a common time axis. A long time in which everything waits is shortened, and marked. */
+/**
+ * A waterfall chart: nested lanes with bars on a common time axis. Long periods in which everything waits are shortened and
+ * shaded.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { type Tone, type View, whole } from '../figures.ts';
@@ -15,18 +18,18 @@ export interface Bar {
   readonly label?: string;
   readonly tone?: Tone;
   readonly isWait?: boolean;
-  /** A thin line that does not count for the lane's duration. */
+  /** Drawn as a thin line, and not counted in the lane's duration. */
   readonly isAside?: boolean;
 }
 
 export interface Lane {
   readonly label: string;
-  /** Before and after the label. */
+  /** `kind` is shown before the label, and `note` after it. */
   readonly kind?: string;
   readonly note?: string;
   readonly tone?: Tone;
   readonly href?: string;
-  /** The deeper lanes that follow are its children. */
+  /** The nesting level. The deeper lanes that follow this one are its children. */
   readonly depth?: number;
   readonly current?: boolean;
   readonly bars: readonly Bar[];

@@ -1,4 +1,4 @@
-/** Values from users and agents, of any size: JSON, plain text and times. */
+/** Components that display values of any size from users and agents: JSON, plain text and times. */
 import { useState } from 'preact/hooks';
 import { plural, type View, visible, whole } from '../figures.ts';
 import { Store, useStore } from '../store.ts';
@@ -8,12 +8,12 @@ import './values.css';
 const ENTRIES_PER_STEP = 100;
 const STRING_CHARS = 500;
 const TEXT_CHARS = 20_000;
-/** A rest that is shorter than its button is shown instead. */
+/** A remainder that is shorter than the "Show more" button is shown instead of the button. */
 const BUTTON_CHARS = 32;
 const OPEN_DEPTH = 2;
 const OPEN_ENTRIES_MAX = 20;
 
-/** A tree that draws only what is unfolded. */
+/** A collapsible JSON tree that renders only the expanded parts. */
 export function Json({ value, label = 'JSON' }: { readonly value: unknown; readonly label?: string }): View {
   return (
     <div class="code json" role="group" aria-label={label} tabindex={0}>
