@@ -1,4 +1,4 @@
-/** What surrounds every view: the top bar, the navigation, the connection's state and the help. */
+/** The frame around every view of the console: the top bar, the navigation, the connection status and the keyboard help. */
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { problemOf } from './api.ts';
 import type { Area } from './area.ts';
@@ -17,7 +17,7 @@ import { useStore } from './store.ts';
 interface Section {
   readonly id: IconName;
   readonly title: string;
-  /** Follows `g`. */
+  /** The key that opens the section when it is pressed after `g`. */
   readonly key: string;
 }
 
@@ -61,7 +61,7 @@ export function Frame({ areas }: Props): View {
     main.current!.querySelector<HTMLElement>('.trail a:last-child')?.click(),
   );
   const skip = (event: Event): void => {
-    event.preventDefault(); // the fragment belongs to the router
+    event.preventDefault(); // the router owns the URL's fragment
     main.current!.focus();
   };
   return (
@@ -126,7 +126,7 @@ function CurrentView({ areas, path }: Props & { readonly path: string }): View {
   );
 }
 
-/** A part that fails to draw leaves the rest of the page, and its halt button, usable. */
+/** An error boundary, so that a part that fails to render leaves the rest of the page, and its halt button, usable. */
 function Contained({ children }: { readonly children: Content }): Content {
   const [error, reset] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, () => void];
   if (error === undefined) return children;
@@ -227,7 +227,7 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
   );
 }
 
-/** A phone has room only for the link. */
+/** The search box of the top bar. On a phone only its link to the search page is shown. */
 function MessageSearch(): View {
   const input = useRef<HTMLInputElement>(null);
   const submit = (event: Event): void => {
@@ -270,6 +270,7 @@ function Shortcuts(): View {
 }
 
 export function Brand(): View {
+  // The logo is a skein of geese in flight. Each is a dot, as x, y and radius.
   const birds = [
     [22, 10, 2.6],
     [15, 7.4, 2],

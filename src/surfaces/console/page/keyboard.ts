@@ -1,4 +1,4 @@
-/** Keyboard shortcuts. They rest while the person types or a dialog is open. */
+/** The console's keyboard shortcuts. They are disabled while the user types in a field or a dialog is open. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { Store } from './store.ts';
 
@@ -13,7 +13,7 @@ interface Shortcut {
 
 export const shortcuts = new Store<readonly Shortcut[]>([]);
 
-/** Active, and listed in the help, while the component is shown. */
+/** Registers a shortcut. It is active, and listed in the help, while the component is mounted. */
 export function useShortcut(keys: string, title: string, run: () => void): void {
   const latest = useRef(run);
   latest.current = run;
@@ -41,7 +41,7 @@ document.addEventListener('keydown', (event) => {
   if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
   if (target.matches('input:not([type=checkbox],[type=radio]), textarea, select')) {
     if (key !== 'Escape') return;
-    event.preventDefault(); // a search field would lose its text
+    event.preventDefault(); // Escape would otherwise clear a search field
     return document.querySelector('main')?.focus({ preventScroll: true });
   }
   const arrow = target.closest('[data-row]') === null ? undefined : { ArrowDown: 'j', ArrowUp: 'k' }[key];

@@ -1,4 +1,7 @@
-/** The map of the mesh on a canvas, drawn when something changed: some 2 ms for 30,000 agents. */
+/**
+ * The interactive map of a mesh. Its agents are drawn on a canvas whenever the data changes, which takes about 2 ms for 30,000
+ * agents. An SVG overlay makes each sector (a group of agents) selectable. `cells.ts` computes the bitmap.
+ */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { type Boot, type CellMap, cellMap, type SectorBox } from './cells.ts';
 import type { View } from './figures.ts';
@@ -56,15 +59,18 @@ export function MeshMap(properties: {
   );
 }
 
+/** The state number of an agent that is offline. */
 const LOST = 4;
+/** The number of sectors in one row of the map. */
 const ACROSS = 10;
 
+/** The CSS classes of a sector. `look` highlights one in which more than 5% of the agents are offline. */
 function lookOf({ counts }: SectorBox, isChosen: boolean): string {
   const total = counts.reduce((sum, each) => sum + each, 0);
   return [isChosen ? 'chosen' : '', counts[LOST]! * 20 > total ? 'look' : ''].join(' ');
 }
 
-/** Arrows go from sector to sector, as on the map. */
+/** Moves the selection between sectors with the arrow keys. */
 function step(event: KeyboardEvent, sector: number, sectors: number, choose: (sector: number) => void): void {
   const by = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -ACROSS, ArrowDown: ACROSS, Enter: 0, ' ': 0 }[event.key];
   if (by === undefined) return;
@@ -85,7 +91,7 @@ function paint(canvas: HTMLCanvasElement, { width, height, pixels }: CellMap, pa
   const image = context.createImageData(width, height);
   const colors = Uint32Array.from(palette, (color) => {
     const rgb = Number.parseInt(color.slice(1), 16);
-    return 0xff000000 | ((rgb & 0xff) << 16) | (rgb & 0xff00) | (rgb >> 16); // as bytes lie in memory
+    return 0xff000000 | ((rgb & 0xff) << 16) | (rgb & 0xff00) | (rgb >> 16); // RGBA bytes in little-endian order
   });
   colors[0] = 0; // the background shows through
   const out = new Uint32Array(image.data.buffer);

@@ -1,4 +1,4 @@
-/** The hooks through which views read the API. A null path loads nothing. */
+/** The hooks through which the console's views read the HTTP API. A null path loads nothing. */
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks';
 import { linkHere, navigate, useQuery, withQuery } from './router.ts';
 import { type Loaded, LOADING, type Pace, Source } from './sources.ts';
@@ -15,28 +15,31 @@ export interface Page<T> {
 }
 
 export interface Paged<T, P = Page<T>> extends Resource<P> {
-  /** Null on the last and on the first page. */
+  /** Go to the next and the previous page. They are null on the last and the first page. */
   readonly next: (() => void) | null;
   readonly previous: (() => void) | null;
-  /** False after a deep link into the list, from which `previous` leads to the first page. */
+  /** False after a deep link into the middle of the list. `previous` then goes to the first page. */
   readonly knowsPrevious: boolean;
 }
 
 const NOTHING = new Store<Loaded<unknown>>(LOADING);
 
-/** Reads once, or every `pace` milliseconds, and again after each action. */
+/** Reads a path once, or every `pace` milliseconds, and again after each action of the user. */
 export function useData<T>(path: Endpoint<T> | null, pace: Pace = 'once'): Resource<T> {
   const source = useMemo(() => (path === null ? null : Source.of(path, pace)), [path, pace]);
   useLayoutEffect(() => source?.use(), [source]);
   return { ...(useStore(source ?? NOTHING) as Loaded<T>), reload: () => source?.reload() };
 }
 
-/** Follows a live route. Any other route is polled. */
+/** Streams the updates of a route that supports server-sent events. Any other route is polled. */
 export function useLive<T>(path: Endpoint<T> | null): Resource<T> {
   return useData(path, 'live');
 }
 
-/** One page of a list. Its cursor is in the URL, under `param`, and applies only while `path` stays the same. */
+/**
+ * Reads one page of a list. Its cursor is kept in the URL's query parameter `param`, and applies only while `path` stays the
+ * same.
+ */
 export function usePaged<T, P extends Page<T> = Page<T>>(
   path: Endpoint<P> | null,
   { pace = 'once', param = 'page', limit }: { readonly pace?: Pace; readonly param?: string; readonly limit?: number } = {},

@@ -1,4 +1,4 @@
-/** The place in the console is the URL's fragment: `#/runs/7?tab=graph`. */
+/** The console's client-side router. The current location is the URL's fragment, such as `#/runs/7?tab=graph`. */
 import { Store, useStore } from './store.ts';
 
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>;
@@ -15,12 +15,12 @@ export function readPlace(): Place {
   return { path: given.replace(/\/+$/, ''), query: Object.fromEntries(new URLSearchParams(search)) };
 }
 
-/** A template that percent-encodes its values: path`/fleets/${name}`. For API paths and for links. */
+/** A template tag that percent-encodes its values, for API paths and links: path`/fleets/${name}`. */
 export function path(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
   return parts.reduce((text, part, i) => text + encodeURIComponent(values[i - 1]!) + part);
 }
 
-/** Appends the values that are not empty, null, undefined or false. */
+/** Appends query parameters to a path, leaving out those that are empty, null, undefined or false. */
 export function withQuery(base: string, query: Query = {}): string {
   const given = Object.entries(query).filter(([, value]) => value != null && value !== '' && value !== false);
   const search = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
@@ -37,7 +37,7 @@ export function linkHere(changes: Query): string {
   return link(place.value.path, { ...place.value.query, ...changes });
 }
 
-/** With `replace`, the browser's history gains no entry. */
+/** Goes to a view. With `replace`, the browser's history gains no entry. */
 export function navigate(href: string, replace = false): void {
   if (href !== location.hash) history[replace ? 'replaceState' : 'pushState'](null, '', href);
   place.set(readPlace());
@@ -51,7 +51,7 @@ export function useQuery(): Place['query'] {
   return useStore(place).query;
 }
 
-/** The decoded parameters of a pattern such as `/runs/:run`, or null. */
+/** Matches a path against a pattern such as `/runs/:run`. Returns the decoded parameters, or null. */
 export function match(pattern: string, actual: string): Record<string, string> | null {
   const [wanted, given] = [pattern.split('/'), actual.split('/')];
   if (wanted.length !== given.length || wanted.some((part, i) => !part.startsWith(':') && part !== given[i])) return null;

@@ -1,4 +1,7 @@
-/** The HTTP API with the types of its route schemas, which `npm run generate` writes to `schema/http-api.d.ts`. */
+/**
+ * The console's typed client for the HTTP API. The types come from the route schemas, which `npm run generate` writes to
+ * `schema/http-api.d.ts`.
+ */
 import type { components, paths } from '../../../../schema/http-api.d.ts';
 import { type ApiRequest, call } from './api.ts';
 import { type Query, withQuery } from './router.ts';
@@ -16,12 +19,18 @@ type Routes<M extends Method> = {
 type Field<T, K> = K extends keyof T ? ([NonNullable<T[K]>] extends [never] ? unknown : NonNullable<T[K]>) : never;
 type Json<T> = T extends { readonly content: { readonly 'application/json': infer Value } } ? Value : never;
 type Result<Route> = Json<Field<Field<Route, 'responses'>, 200 | 201 | 202>>;
-/** Query values mostly come from the page's URL, as text. The server validates them. */
+/**
+ * The path and query values of a route. Query values are loosely typed, because they mostly come from the page's URL as text. The
+ * server validates them.
+ */
 type Arguments<Route> = Field<Field<Route, 'parameters'>, 'path'> & {
   readonly [Name in keyof Field<Field<Route, 'parameters'>, 'query'>]: Query[string];
 };
 
-/** What a view reads: `useLive(endpoint('/fleets/{fleet}/messages', { fleet, state }))`. Other names than the path's are the query. */
+/**
+ * Builds the typed path of a GET route: `useLive(endpoint('/fleets/{fleet}/messages', { fleet, state }))`. Values that the path
+ * does not name go into the query.
+ */
 export function endpoint<P extends keyof Routes<'get'>>(
   route: P,
   ...[values]: object extends Arguments<Routes<'get'>[P]> ? [Arguments<Routes<'get'>[P]>?] : [Arguments<Routes<'get'>[P]>]

@@ -1,4 +1,4 @@
-/** The server, and the person who is signed in. */
+/** The console's session: the server's description of itself, and of the user who is signed in. */
 import { Store, useStore } from './store.ts';
 import type { Schema } from './routes.ts';
 
@@ -7,12 +7,12 @@ export type Session = Schema<'Server'>;
 
 export const session = new Store<Session | null>(null);
 
-/** Views are drawn only after the sign-in. */
+/** The current session. It is never null, because views are rendered only after the sign-in. */
 export function useSession(): Session {
   return useStore(session)!;
 }
 
-/** Why the person may not act in this role; empty if they may. */
+/** Why the user may not act in this role, or an empty string if they may. */
 export function useRefusal(role: Role): string {
   const { roles } = useSession().person;
   return role === 'viewer' || roles.includes(role) ? '' : `This needs the ${role} role. You have: ${roles.join(', ')}.`;

@@ -1,23 +1,26 @@
-/** Keeps the data of one API path current for all components that show it: streams or polls, retries, and rests while hidden. */
+/**
+ * Keeps the data of one API path current for all components that show it. A source streams or polls, retries with backoff, and
+ * pauses while the tab is hidden.
+ */
 import { ApiError, eventsOf, type Problem, send, UNREACHABLE } from './api.ts';
 import { Store } from './store.ts';
 
-/** A browser opens six connections to a server, for all tabs together. Further live paths are polled. */
+/** A browser opens at most six connections to a server, for all tabs together. Live paths beyond this number are polled. */
 const STREAMS_MAX = 3;
 const POLL_MS = 2000;
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 10_000;
-/** The server sends a heartbeat every 15 seconds. */
+/** A connection that is silent for this long counts as lost. The server sends a heartbeat every 15 seconds. */
 const SILENCE_MS = 40_000;
 
 export interface Loaded<T> {
   readonly state: 'loading' | 'ready' | 'error' | 'disconnected';
-  /** The last value. It stays while disconnected and during a server error. */
+  /** The last value. It is kept while disconnected and during a server error. */
   readonly data: T | undefined;
   readonly problem: Problem | null;
 }
 
-/** Once, as a stream, or every so many milliseconds. */
+/** How to read a path: once, as a stream, or by polling at this interval in milliseconds. */
 export type Pace = 'once' | 'live' | number;
 
 export const LOADING: Loaded<never> = { state: 'loading', data: undefined, problem: null };
@@ -45,7 +48,7 @@ export class Source extends Store<Loaded<unknown>> {
     this.#pace = pace;
   }
 
-  /** Loads until the last user has called the returned function. */
+  /** Subscribes to the source, and returns a function that unsubscribes. The source loads for as long as it has subscribers. */
   use(): () => void {
     sources.set(`${this.#pace} ${this.#path}`, this);
     if (this.#users++ === 0) this.reload();
@@ -57,12 +60,12 @@ export class Source extends Store<Loaded<unknown>> {
     };
   }
 
-  /** Hidden tabs keep no connection. */
+  /** Call when the tab is hidden or shown. A hidden tab keeps no connection open. */
   onVisibility(): void {
     if (this.#pace !== 'once') this.reload();
   }
 
-  /** An open stream reports changes by itself. */
+  /** Reloads the data, unless an open stream reports changes anyway. */
   refresh(): void {
     if (!this.#isStreaming) this.reload();
   }
@@ -110,7 +113,7 @@ export class Source extends Store<Loaded<unknown>> {
       for await (const { event, data } of eventsOf(response, heard))
         if (event === 'problem') this.#fail(data as Problem);
         else this.#succeed(data);
-      throw new ApiError(UNREACHABLE); // a live stream has no end
+      throw new ApiError(UNREACHABLE); // a live stream ends only if the connection is lost
     } finally {
       done.abort();
     }
@@ -143,7 +146,7 @@ function updateConnection(): void {
   disconnectedAt.set(isLost ? (disconnectedAt.value ?? Date.now()) : null);
 }
 
-/** Reads everything on screen again, as after an action. */
+/** Reloads all data on screen, as after an action. */
 export function refreshAll(): void {
   for (const source of sources.values()) source.refresh();
 }

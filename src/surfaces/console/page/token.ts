@@ -1,13 +1,16 @@
-/** The bearer token. It arrives in the URL's fragment, which is never sent, and lives as long as the tab. */
+/**
+ * The console's bearer token. It arrives in the URL's fragment (`k=...`), which the browser never sends to a server, and is kept
+ * for as long as the tab is open.
+ */
 import { link, navigate, readPlace } from './router.ts';
 import { Store } from './store.ts';
 
 const TOKEN = 'skein-token';
 const RETURN_TO = 'skein-return-to';
-/** Reaches only tabs of the same origin, which includes the port. */
+/** Shares the token between tabs. It reaches only tabs of the same origin, which includes the port. */
 const tabs = new BroadcastChannel(TOKEN);
 
-/** A hidden tab may keep offering a token that has expired. */
+/** Tokens that the server has rejected. A hidden tab may keep offering one that has expired. */
 const refused = new Set<string>();
 
 export const token = new Store(sessionStorage.getItem(TOKEN) ?? '');
@@ -17,7 +20,10 @@ export function setToken(value: string): void {
   token.set(value);
 }
 
-/** Follows the address bar. Removes a token from it, and returns to the view that a sign-in interrupted. */
+/**
+ * Starts following the address bar. Takes a token out of the URL, and returns to the view that a sign-in interrupted. `home` is
+ * the default view.
+ */
 export function followAddress(home: string): void {
   const read = (): void => {
     const { path, query } = readPlace();
@@ -34,7 +40,7 @@ export function followAddress(home: string): void {
   });
 }
 
-/** Remembers the view, and asks the other tabs for their token, so that a link opens in a new tab. */
+/** Remembers the current view, and asks the other tabs for their token, so that a link opened in a new tab needs no sign-in. */
 export function beginSignIn(): void {
   refused.add(token.value);
   setToken('');

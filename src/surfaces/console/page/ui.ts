@@ -1,4 +1,4 @@
-/** Everything that a view needs. */
+/** Re-exports the components, hooks and helpers that the console's views use, so that a view needs only one import. */
 export { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 export { formatDuration } from '../../../core/kernel/duration.ts';
 export { ApiError, call, type Problem, problemOf } from './api.ts';

@@ -1,4 +1,4 @@
-/** The buttons that retry, drop or cancel everything that matches a filter. */
+/** The buttons that retry or drop all dead letters, or cancel all messages, that match a filter. */
 import { Badge, endpoint, get, post, type Schema, type View, visible, whole } from '../ui.ts';
 import { BulkAction, type BulkPlan, type Tally } from './bulk-dialog.tsx';
 import { badge } from './fleets-parts.tsx';
@@ -104,7 +104,7 @@ export function CancelMessages({
   return <BulkAction label="Cancel matching…" disabled={disabled} plan={plan} />;
 }
 
-/** Without the id, failures of one kind are counted together. */
+/** The tally of one failure. The id is removed from the error, so that failures of one kind are counted together. */
 function failure(done: string, id: string, error: string): Tally {
   return { text: `not ${done}: ${error.replaceAll(id, '…')}`, count: 1, tone: 'bad' };
 }

@@ -1,4 +1,6 @@
-/** An action on many things: it shows a plan, acts on exactly what that names, and reports what became of each. */
+/**
+ * The dialog of a bulk action. It shows a plan, acts in batches on exactly the targets in that plan, and reports their outcomes.
+ */
 import { overlay } from '../components/dialog.tsx';
 import { Action, type Content, Dialog, Failure, Notice, plural, useAction, useRef, useState, type View, whole } from '../ui.ts';
 import { notices } from './fleets-parts.tsx';
@@ -6,7 +8,7 @@ import './search.css';
 
 const PER_REQUEST = 100;
 
-/** What became of some targets. `text` follows their number. */
+/** The number of targets with one outcome. `text` describes the outcome, and is shown after the number. */
 export interface Tally {
   readonly text: string;
   readonly count: number;
@@ -34,7 +36,7 @@ export function BulkAction<T>({
 }): View {
   const open = async (): Promise<void> => {
     const planned = await plan();
-    if (overlay.value === null) overlay.set(<BulkDialog plan={planned} />); // never in place of a plan that is being read
+    if (overlay.value === null) overlay.set(<BulkDialog plan={planned} />); // never replace a plan that the user is reading
   };
   return <Action {...button} role="operator" run={open} />;
 }

@@ -1,4 +1,7 @@
-/** Dead letters, grouped by cause. */
+/**
+ * The console's view of dead letters (messages that failed permanently), grouped by cause, with bulk actions to retry or drop
+ * them.
+ */
 import {
   Badge,
   type Content,
@@ -48,7 +51,9 @@ export function DeadLetterView(): View {
   );
 }
 
-/** One card for each cause, with its actions. It reads its own data, and by default draws nothing if there are none. */
+/**
+ * One card for each cause, with its actions. It loads its own data, and by default renders nothing if there are no dead letters.
+ */
 export function DeadLetterGroups({
   filter = {},
   empty = null,

@@ -1,4 +1,7 @@
-/** The agents of a fleet: their graph, figures, budgets and canaries. */
+/**
+ * The Agents tab of a fleet: a table of its agents with their counts and budgets, the graph of their messages, and their
+ * canaries.
+ */
 import {
   type Column,
   formatDollars,
@@ -26,7 +29,7 @@ import {
   shortType,
 } from './fleets-parts.tsx';
 
-/** No agent can have these names. */
+/** The ids of the graph's nodes for the fleet's inputs and outputs. No agent can have these names. */
 const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
 
 const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);

@@ -1,4 +1,4 @@
-/** The throughput, latency, failures and spending of a fleet or one of its agents over time. */
+/** Charts of the throughput, latency, failures and spending of a fleet or one of its agents over time. */
 import { TimeChart } from '../components/time-chart.tsx';
 import {
   endpoint,

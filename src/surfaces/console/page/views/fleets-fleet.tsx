@@ -1,4 +1,4 @@
-/** One fleet or flow: its figures, and tabs for its messages, agents and cluster. */
+/** The page of one fleet or flow: its key figures, and tabs for its agents, messages and cluster. */
 import {
   type Column,
   formatDollars,
@@ -73,7 +73,9 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
   );
 }
 
-/** Completions per second, from the counts of the last few answers. */
+/**
+ * Returns a function that formats the completions per second of the fleet or an agent, from the counts in the last few responses.
+ */
 function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   const seen = useRef<Fleet[]>([]);
   if (fleet !== undefined && seen.current.at(-1) !== fleet)

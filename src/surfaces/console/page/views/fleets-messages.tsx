@@ -1,4 +1,4 @@
-/** The messages of a fleet, and the form that sends one. */
+/** The Messages tab of a fleet, and the form that sends a message. */
 import {
   Action,
   Empty,
@@ -132,7 +132,10 @@ function SendFields({ fleet }: { readonly fleet: string }): View {
   return <Load of={contracts}>{fields}</Load>;
 }
 
-/** Refuses a number that JavaScript would round, because the fleet would get other data than was typed. */
+/**
+ * Parses the JSON that the user typed. Rejects a number that JavaScript would round, because the fleet would then get different
+ * data.
+ */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text, (_, value: unknown) => {

@@ -1,10 +1,10 @@
-/** What the views of fleets share. */
+/** The types, badges, links and formatters that the console's views of fleets share. */
 import { Badge, formatDollars, formatDuration, link, Notice, path, type Schema, type Tone, type View, whole } from '../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
 export type Fleet = Schema<'FleetDetail'>;
 export type Agent = Schema<'FleetAgent'>;
-/** Of a fleet, or of one of its agents. */
+/** The message counts of a fleet, or of one of its agents. */
 export type Counts = Omit<FleetRow, 'kind' | 'state'>;
 export type CountedState = Exclude<keyof Counts, 'name' | 'budget'>;
 
@@ -31,7 +31,7 @@ export function notices(notes: readonly string[] = []): View[] {
   return notes.map((note) => <Notice tone="review">{note}</Notice>);
 }
 
-/** `ticket` for `shop.event.ticket.v1`. */
+/** The name within a contract type, such as `ticket` for `shop.event.ticket.v1`. */
 export function shortType(type: string): string {
   return /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(type)?.[1] ?? type;
 }
@@ -40,7 +40,7 @@ export function messageLink(fleet: string, id: string): string {
   return link(path`/fleets/${fleet}/messages/${id}`);
 }
 
-/** The list of the messages that a counter counts. */
+/** A link to the fleet's messages, filtered by state and agent. */
 export function messagesLink(
   fleet: string,
   filter: { readonly state?: CountedState; readonly agent?: string | undefined } = {},
@@ -52,7 +52,7 @@ export const count = (value: number | null): string => (value === null ? '–' :
 export const duration = (ms: number | null): string => (ms === null ? '–' : formatDuration(ms));
 export const cost = ({ budget }: Counts): string => formatDollars(budget?.total.usd ?? 0);
 
-/** Why messages cannot be sent, signalled or cancelled from here. */
+/** Why the console cannot send, signal or cancel messages of this fleet, or false if it can. */
 export function whyUnreachable(fleet: FleetRow | undefined): string | false {
   if (fleet?.kind === 'flow') return 'Only the program that opened a flow can do this.';
   return fleet?.state === 'stopped' && 'The fleet is stopped. Start it with skein up.';

@@ -1,4 +1,4 @@
-/** The page of a message: what it waits for, and a waterfall of its input and everything that this caused. */
+/** The page of a message: what it waits for, and a waterfall chart of its input and everything that the input caused. */
 import {
   Action,
   Badge,
@@ -164,7 +164,7 @@ function waitNotice(fleet: string, waits: History['waits']): View {
   );
 }
 
-/** While its failure is open, the button is beside that. */
+/** The notice for a dead letter. If its failure is open in the side panel (`isOpen`), the retry button is there instead. */
 function failureNotice(letter: Letter, isOpen: boolean): View {
   const { key, agent, type, detail, event } = letter;
   return (

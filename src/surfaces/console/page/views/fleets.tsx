@@ -1,4 +1,7 @@
-/** The list of fleets, flows and shards, and the views below it. */
+/**
+ * The Fleets section of the console: the list of fleets, flows and shards, and the routes to the pages of one fleet and one
+ * message.
+ */
 import { type Area, type Column, Empty, endpoint, link, PageHeader, Panel, path, Table, usePaged, type View } from '../ui.ts';
 import { FleetView } from './fleets-fleet.tsx';
 import { badge, cost, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';

@@ -1,4 +1,7 @@
-/** The halt button, its dialog, and the banner of active halts. */
+/**
+ * The halt button, its dialog, and the banner of active halts. A halt is an operator's order that stops a scope, such as one
+ * fleet or everything, until it is resumed.
+ */
 import { Store, useStore } from '../store.ts';
 import {
   Action,
@@ -37,7 +40,7 @@ const LEVELS = [
   ['HALTED', 'Halt', 'stop every program now, keep saved state'],
 ] as const;
 
-/** The scope with which the dialog opens; null while it is closed. */
+/** The scope with which the dialog opens, or null while it is closed. */
 const opened = new Store<string | null>(null);
 
 export const HALT: Area = {
@@ -49,7 +52,7 @@ export function openHalt(scope = 'global'): void {
   opened.set(scope);
 }
 
-/** `fleet support is halted` */
+/** A title such as `Fleet support is halted`. */
 export function haltTitle({ scope, level }: Pick<Halt, 'scope' | 'level'>): string {
   return `${scopeName(scope)} is ${level.toLowerCase()}`;
 }
@@ -128,7 +131,7 @@ function HaltButton(): View {
   );
 }
 
-/** The button does not wait for the plan: a halt must work while the plan cannot be read. */
+/** The halt button does not wait for the plan, because a halt must work even while the plan cannot be read. */
 function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
   const [scope, setScope] = useState(first);
   const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');

@@ -81,7 +81,7 @@ function Card(
   );
 }
 
-/** The key presses this button while its card has the focus. */
+/** Binds a keyboard shortcut to a button. The key presses it while its card has the focus. */
 function keyed(key: string, button: View): View {
   return (
     <span class="inbox-key" data-key={key}>
@@ -90,7 +90,7 @@ function keyed(key: string, button: View): View {
   );
 }
 
-/** `host/flow/shop` is the fleet `shop` to its operator. */
+/** A readable name for a host: `host/flow/shop` becomes `Fleet shop`. */
 function nameHost(label: string): string {
   return label.replace(/^host\/(\w+)\//, (_, kind: string) =>
     kind === 'flow' ? 'Fleet ' : `${kind[0]!.toUpperCase()}${kind.slice(1)} `,
@@ -342,7 +342,7 @@ function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
   );
 }
 
-/** An approval is bound to the diff that was shown, so the buttons are beside the diff. */
+/** A held change is approved on its task's page and not here, because an approval applies to the diff that was shown. */
 function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
   const { fleet, run, title, agent, filesTotal, reasons } = item;
   const review = keyed(

@@ -43,7 +43,7 @@ function InboxView({ query }: ViewProps): View {
   const kind = [...KINDS.keys()].find((one) => one === query['kind']) ?? '';
   const isGrouped = query['each'] === undefined;
   const inbox = usePaged(endpoint('/inbox', { kind, without: isGrouped && 'dead-letter' }), { pace: 'live', limit: 25 });
-  const latest = useRef<Inbox | undefined>(undefined); // keeps the numbers while another tab loads
+  const latest = useRef<Inbox | undefined>(undefined); // keeps the counts while another tab loads
   const { total, counts } = (latest.current = inbox.data ?? latest.current) ?? {};
   useShortcut('a', 'Approve, answer or review the selected item', () => press('a'));
   useShortcut('x', 'Reject or drop the selected item', () => press('x'));
@@ -97,7 +97,7 @@ function InboxView({ query }: ViewProps): View {
   );
 }
 
-/** These are less urgent than dead letters. */
+/** Whether an item is less urgent than dead letters, and so is listed after them. */
 function canWait(entry: Schema<'InboxItem'>): boolean {
   return entry.kind === 'conflict' || (entry.kind === 'alert' && entry.item.severity === 'ticket');
 }
