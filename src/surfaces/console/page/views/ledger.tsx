@@ -1,4 +1,7 @@
-/** The ledgers and their verification, a search of one ledger, and one entry with its proof. */
+/**
+ * The Ledger section of the console: the list of ledgers and their verification, the search within one ledger, and one entry with
+ * its inclusion proof.
+ */
 import {
   type Area,
   Badge,
@@ -56,7 +59,8 @@ function Ledgers(): View {
           <Badge tone="bad">unreadable</Badge> {visible(unreadable)}
         </>
       );
-    const checked = verification?.ledgers.filter((one) => one.name === name) ?? []; // an imported fleet has two
+    // An imported fleet has two ledgers with one name.
+    const checked = verification?.ledgers.filter((one) => one.name === name) ?? [];
     if (checked.length === 0) return <span class="dim">not verified</span>;
     if (checked.some(({ sound }) => !sound)) return <Badge tone="bad">failed</Badge>;
     return (

@@ -1,4 +1,4 @@
-/** Searches a memory, and shows the provenance of a result. */
+/** The Memory section of the console: searches what agents have learned, and shows the provenance of a result. */
 import {
   type Area,
   Badge,

@@ -1,4 +1,4 @@
-/** The named members of a running fleet's mesh. */
+/** The table of the members of a running fleet's mesh: the agents and joined processes that take part in coordinated actions. */
 import {
   Badge,
   type Column,

@@ -1,4 +1,10 @@
-/** The mesh: a sentence, the map, the last operation, and what is wrong in the sector that was chosen. */
+/**
+ * The Mesh section of the console. For the mesh of `skein mesh up` it shows a summary, the map of its agents, charts of the last
+ * operation, and the details of the selected sector. It also lists the members of running fleets.
+ *
+ * Agents are grouped into clusters and sectors, and T is the target time at which they commit an operation. `cells` has one byte
+ * for each agent: its lowest three bits are the state, and 255 means that the position has no agent.
+ */
 import { act, Said } from '../act.tsx';
 import { Arrival, Formation } from '../charts.tsx';
 import { isDark } from '../color-scheme.ts';
@@ -34,6 +40,7 @@ import {
 import { Members } from './mesh-members.tsx';
 import './mesh.css';
 
+/** The state number of an agent that is offline. */
 const LOST = 4;
 const FLEETS_MS = 5000;
 const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
@@ -179,13 +186,14 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   );
 }
 
+/** A text box that sends a question or a command in plain language to the mesh. */
 function Ask(): View {
   const [said, setSaid] = useState<Answer | null>(null);
   const refusal = useRefusal('operator');
   const ask = async (event: Event): Promise<void> => {
     event.preventDefault();
     const input = (event.target as HTMLFormElement).querySelector('input')!;
-    input.select(); // what is typed next replaces it
+    input.select(); // so that the next input replaces the text
     if (input.value.trim() !== '') setSaid(await act(['say', input.value.trim()]));
   };
   return (
@@ -226,7 +234,7 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
   const target = `sector/${sector}`;
   const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
   const mayPlan = useRefusal('operator') === '';
-  // The plan is shown beside the button before anybody presses it.
+  // Load the plan for healing the sector, so that it is shown before the user presses the button.
   useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, lost > 0]);
   const press = (verb: string) => async (): Promise<void> => setDone(await act([verb, target]));
   return (

@@ -1,4 +1,4 @@
-/** A model call as a conversation, which is followed while its answer streams. */
+/** Shows a model call of a message's timeline as a conversation, and updates it while the answer streams. */
 import {
   Badge,
   Clipped,
@@ -18,7 +18,7 @@ import { formatCost, type Span } from './message-waterfall.tsx';
 export function Conversation({ fleet, event }: { readonly fleet: string; readonly event: Span }): View {
   const route = endpoint('/fleets/{fleet}/messages/{id}/conversation', { fleet, id: event.message, event: event.id });
   const resource = useData(route, event.status === 'running' ? 'live' : 'once');
-  // The streamed text stays until the final one has loaded.
+  // Keep showing the streamed text until the final one has loaded.
   const last = useRef(resource);
   if (resource.state !== 'loading') last.current = resource;
   const draw = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
@@ -44,7 +44,7 @@ export function Conversation({ fleet, event }: { readonly fleet: string; readonl
   return <Load of={last.current}>{draw}</Load>;
 }
 
-/** A prompt is shown as the model got it, and an answer as its reader would see it. */
+/** A prompt is shown verbatim, as the model received it. An answer is rendered as Markdown. */
 function drawPart(part: Schema<'ModelPart'>, isAnswer: boolean): View {
   if ('name' in part) {
     const label = `${part.type === 'tool-call' ? 'Calls' : 'Result of'} ${visible(part.name)}`;

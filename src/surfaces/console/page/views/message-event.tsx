@@ -1,4 +1,4 @@
-/** One event of a message: its times, cost, error, input and output. */
+/** The side panel for one event of a message's timeline: its times, cost, error, input and output. */
 import {
   Code,
   type Content,
@@ -29,7 +29,7 @@ interface EventProps {
   readonly event: Span;
 }
 
-/** `children` are its actions. */
+/** `children` are the event's action buttons. */
 export function EventDetails({
   fleet,
   event,
@@ -55,7 +55,7 @@ export function EventDetails({
   } = event;
   const head = useRef<HTMLDivElement>(null);
   const isChosen = useQuery()['event'] === id;
-  // On a narrow screen the panel is below the waterfall.
+  // Scroll to the panel, which is below the waterfall on a narrow screen.
   useEffect(() => void (isChosen && head.current?.scrollIntoView({ block: 'nearest' })), [isChosen]);
   const sent = events.filter((one) => (kind === 'call' ? one.parent === id : one.id === event.message));
   const showsMessage =

@@ -1,15 +1,15 @@
-/** Turns the events of a timeline into the nested lanes of a waterfall. */
+/** Turns the events of a message's timeline into the nested lanes of a waterfall chart. */
 /// <reference lib="es2024.collection" />
 import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, visible } from '../ui.ts';
 import { shortType, toneOf } from './fleets-parts.tsx';
 
 type Cost = Schema<'TimelineCost'>;
-/** An attempt has one run, and one more after each suspension. */
+/** An event, or an attempt merged from its `runs`. An attempt has one run of the handler, and one more after each suspension. */
 export type Span = Schema<'TimelineEvent'> & { readonly runs?: readonly Schema<'TimelineEvent'>[] };
 
 const UNREMARKABLE = ['completed', 'sent', 'received', 'decided'];
 
-/** Makes one span of the runs of each attempt. */
+/** Merges the runs of each attempt into one span. */
 export function mergeRuns(events: readonly Span[]): Span[] {
   return Array.from(
     Map.groupBy(events, ({ id, continues }) => continues ?? id),

@@ -1,4 +1,6 @@
-/** The policy decisions in a ledger, and the active policy. */
+/**
+ * The Policy section of the console: the policy decisions that a ledger records, and the rules and history of the active policy.
+ */
 import {
   type Area,
   Badge,

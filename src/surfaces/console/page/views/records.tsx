@@ -1,4 +1,4 @@
-/** What the views of policy and ledgers share. */
+/** The helpers that the console's Policy and Ledger sections share for showing ledger entries. */
 import { Empty, link, type Page, type Paged, path, plural, type Schema, type View } from '../ui.ts';
 
 export type Ledger = Schema<'Ledger'>;
@@ -8,7 +8,9 @@ export function entryLink(ledger: string, index: number): string {
   return link(path`/ledger/${ledger}/${index}`);
 }
 
-/** A request searches only a part of a ledger, so an empty page need not be the last. */
+/**
+ * The placeholder for a page without results. A request searches only a part of a ledger, so an empty page need not be the last.
+ */
 export function nothingFound({ data, next, previous }: Paged<unknown, Scanned<unknown>>, what: string): View {
   if (next === null) return <Empty title={previous === null ? `No ${what}` : `No older ${what}`} />;
   return (

@@ -1,4 +1,7 @@
-/** The buttons that retry a dead letter, and the error behind it. A retry that would repeat finished steps is confirmed first. */
+/**
+ * The buttons that retry a dead letter, and the stack trace of its error. A retry that would repeat finished steps is confirmed
+ * first.
+ */
 import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View } from '../ui.ts';
 
 export interface Thrown {
@@ -11,7 +14,7 @@ export interface Thrown {
 type Retried = Schema<'RetryDeadLetterResponse'>;
 
 interface RetryProps {
-  /** The path of the dead letter. */
+  /** The API path of the dead letter. */
   readonly address: string;
   readonly repeats: boolean;
   readonly done: (result: { readonly done: string }) => string;

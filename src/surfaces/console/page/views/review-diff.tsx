@@ -1,4 +1,7 @@
-/** A change: its list of files, held ones first, and their diffs. Lines load as they come near the screen, and what is left out is named. */
+/**
+ * The diff viewer for an agent's change: its list of files and their diffs. The files that caused the change to be held for
+ * review come first. Lines load as they come near the viewport, and anything that is left out is named.
+ */
 import { Exact } from '../components/exact.tsx';
 import {
   Badge,
@@ -23,7 +26,7 @@ import { ReplyButton } from './review-reply.tsx';
 import type { TaskName } from './runs-labels.tsx';
 
 const FILES_PER_PAGE = 300;
-/** Files load at once up to about this many lines, so that the browser's search covers a small change. */
+/** Files are loaded eagerly up to about this many lines, so that the browser's search covers all of a small change. */
 const EAGER_LINES = 500;
 const CONTEXT_LINES = 20;
 const LAYOUT_KEY = 'skein-diff-layout';
@@ -31,12 +34,12 @@ const LAYOUT_KEY = 'skein-diff-layout';
 type File = Schema<'ChangedFile'>;
 
 interface DiffProps {
-  /** The task that gets the comments. */
+  /** The task to which line comments are sent. */
   readonly task: TaskName;
   readonly files: Endpoint<Schema<'ChangedFiles'>>;
   readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
   readonly hasWholeFiles?: true;
-  /** Gets the change that is on screen. */
+  /** Renders the action buttons for the change that is on screen. */
   readonly actions: (shown: Schema<'ChangedFiles'>) => Content;
 }
 
@@ -170,6 +173,7 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
   const { file, hasWholeFiles } = props;
   const { from, status, modes, binary, heldFor } = file;
   const [isWhole, setWhole] = useState(false);
+  // These are git's file modes. `000000` is the missing side of an added or deleted file.
   const hasNewMode = modes[0] !== modes[1] && !modes.includes('000000');
   const mode = hasNewMode
     ? `mode ${modes.join(' → ')}`

@@ -1,4 +1,7 @@
-/** A reply that has not been sent. The browser stores every keystroke, so it survives a reload and is shared between tabs. */
+/**
+ * The draft of a reviewer's reply to an agent, with its line comments. Every edit is saved in `localStorage`, so a draft survives
+ * a reload and is shared between tabs.
+ */
 import { Store } from '../store.ts';
 import { type Schema, toast, useSession } from '../ui.ts';
 import { type TaskName, taskHref } from './runs-labels.tsx';
@@ -9,7 +12,7 @@ export interface DraftComment extends Required<Schema<'LineComment'>> {
 }
 
 interface Contents {
-  /** Changes with each edit. Sending the same draft again, after a lost answer, has no effect. */
+  /** The idempotency key, which changes with each edit. Sending the same draft again after a lost response has no effect. */
   readonly id: string;
   readonly text: string;
   readonly comments: readonly DraftComment[];
@@ -26,12 +29,13 @@ export function useDraft(task: TaskName): Draft {
   return drafts.get(key)!;
 }
 
+/** Identifies a comment by the line that it is attached to. */
 export const anchorOf = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
   `${change} ${side} ${line} ${path}`;
 
 export class Draft extends Store<Contents> {
   readonly #key: string;
-  /** The anchor of the comment that takes the focus when it is drawn. */
+  /** The anchor of the comment that takes the focus when it is next rendered. */
   opened = '';
 
   constructor(key: string) {
@@ -56,14 +60,14 @@ export class Draft extends Store<Contents> {
     this.edit({ comments: comments.some((one) => anchorOf(one) === this.opened) ? comments : [...comments, comment] });
   }
 
-  /** Null deletes the comment. */
+  /** Sets the text of a comment. Null deletes the comment. */
   write(anchor: string, text: string | null): void {
     this.edit({
       comments: this.value.comments.flatMap((one) => (anchorOf(one) === anchor ? (text === null ? [] : { ...one, text }) : one)),
     });
   }
 
-  /** Keeps what was written while `sent` was on its way. */
+  /** Removes what was `sent` from the draft, and keeps what was written while it was being sent. */
   clear(sent: Contents): void {
     const { text, comments } = this.value;
     this.edit({ text: text === sent.text ? '' : text, comments: comments.filter((one) => !sent.comments.includes(one)) });

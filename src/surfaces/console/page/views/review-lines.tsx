@@ -1,4 +1,4 @@
-/** The lines of a diff, unified or split, with syntax and word highlighting. A line's number opens a comment. */
+/** The lines of a diff, unified or split, with syntax and word highlighting. Clicking a line's number opens a comment. */
 import { markInvisible } from '../components/exact.tsx';
 import type { Token } from '../components/grammars.ts';
 import { type Highlighter, useHighlighter } from '../components/highlight.ts';
@@ -30,7 +30,7 @@ export function DiffTable(props: Props): View {
   const anchors = useStore(draft)
     .comments.filter((one) => one.path === path && one.change === change)
     .map(anchorOf);
-  // Typing a comment must not draw the lines again.
+  // Memoized, so that typing a comment does not render the lines again.
   return useMemo(
     () => (
       <table class="diff-lines">
@@ -64,7 +64,10 @@ function tokenizeHunks(hunks: Props['hunks'], highlight: Highlighter): Tokens {
   return new Map(sides.flatMap((lines) => highlight(lines.map(lineText)).map((tokens, i) => [lines[i]!, tokens] as const)));
 }
 
-/** An edited line follows its old version. Other removed lines come before the added ones. */
+/**
+ * Orders side-by-side rows for the unified layout. An edited line follows its old version, and other removed lines come before
+ * the added ones.
+ */
 function unify(rows: readonly Row[]): Row[] {
   const [unified, added]: [Row[], Row[]] = [[], []];
   for (const row of rows) {
@@ -122,7 +125,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
   ];
 }
 
-/** Cuts the tokens at the borders of the changed words. */
+/** Renders a line, splitting its syntax tokens at the borders of the changed words. */
 function drawLine({ parts }: Line, side: Side, tokens: readonly Token[]): Content {
   const Mark = side === 'before' ? 'del' : 'ins';
   let [index, offset] = [0, 0];

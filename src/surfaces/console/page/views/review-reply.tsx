@@ -1,4 +1,4 @@
-/** Talking to a task's agent: the conversation, line comments, and the form that sends them as one reply. */
+/** The components for replying to a task's agent: the conversation, line comments, and the form that sends them as one reply. */
 import { useLayoutEffect } from 'preact/hooks';
 import { Dialog } from '../components/dialog.tsx';
 import { Exact } from '../components/exact.tsx';
@@ -32,10 +32,10 @@ import './review.css';
 
 const OUTCOME_MS = 2000;
 
-/** The task that continues, and in a fleet the message that was sent to it. */
+/** Called after a reply was sent, with the task that continues and, in a fleet, the id of the message. */
 export type OnSent = (task: TaskName, message?: string) => void;
 
-/** Leads to the page on which the agent's next change appears. */
+/** Navigates to the page on which the agent's next change will appear. */
 export const follow: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
 
 export function Conversation(props: {
@@ -65,7 +65,7 @@ export function Conversation(props: {
   );
 }
 
-/** With `forComments`, it is there only while the draft has line comments. */
+/** The button that opens the reply dialog. With `forComments`, it is shown only while the draft has line comments. */
 export function ReplyButton({ task, forComments }: { readonly task: TaskName; readonly forComments?: true }): View {
   const count = useStore(useDraft(task)).comments.filter(({ text }) => text.trim() !== '').length;
   const [isOpen, setOpen] = useState(false);
@@ -209,7 +209,7 @@ export function CommentEditor({
   );
 }
 
-/** What has become of a reply or an approval in a fleet, where a budget, a policy or a halt can hold it up. */
+/** Shows the progress of a reply or an approval that was sent to a fleet, where a budget, a policy or a halt can delay it. */
 export function SentNotice({ fleet, id }: { readonly fleet: string; readonly id: string }): View | null {
   const { data, problem } = useData(endpoint('/fleets/{fleet}/messages/{id}/result', { fleet, id }), OUTCOME_MS);
   if (data?.state === 'completed') return null;

@@ -1,4 +1,7 @@
-/** The buttons that change a run, and their dialogs. */
+/**
+ * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, approving or rejecting a held
+ * change, and landing the run.
+ */
 import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, whole } from '../ui.ts';
 import { labelOf, ReviewReasons } from './runs-labels.tsx';
 

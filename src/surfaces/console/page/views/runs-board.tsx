@@ -1,4 +1,4 @@
-/** Tasks in columns by state, with their tickets and pull requests. */
+/** A board of coding tasks in columns by state, with their tickets and pull requests. */
 import {
   Badge,
   type Content,
@@ -34,7 +34,7 @@ const COLUMNS: readonly (readonly [Card['column'], string, Tone])[] = [
   ['done', 'Done', 'ok'],
 ];
 
-/** Without `run`, of all runs and fleets. */
+/** Shows the tasks of one run or, without `run`, of all runs and fleets. */
 export function Board({ run, empty }: { readonly run?: string; readonly empty: Content }): View {
   const { column: only, q: search } = useQuery();
   const board = usePaged(endpoint('/board', { run, column: only, search }), {
@@ -84,7 +84,7 @@ function drawCard(
   withRun: boolean,
 ): View {
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
-  const isCut = href !== null && detail.length > DETAIL_CHARS; // the task's page has all of it
+  const isCut = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
       <h3>{href === null ? visible(title) : <a href={href}>{visible(title)}</a>}</h3>

@@ -1,4 +1,4 @@
-/** The task of a fleet's coding agent: its conversation and its latest change, wherever its run is. */
+/** The page of a task of a fleet's coding agent: its conversation and its latest change, on whichever machine the task runs. */
 import {
   Action,
   Clipped,

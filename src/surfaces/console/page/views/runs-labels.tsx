@@ -1,4 +1,4 @@
-/** The words and colours that the views of runs share. */
+/** The labels, badges, links and small components that the console's views of runs share. */
 import {
   Badge,
   type Column,
@@ -17,7 +17,10 @@ import {
 } from '../ui.ts';
 import { Exact } from '../components/exact.tsx';
 
-/** Phases of runs, states of tasks, outcomes of attempts and results of checks. Any other one is in progress. */
+/**
+ * The label and colour for phases of runs, states of tasks, outcomes of attempts and results of checks. Any other value is shown
+ * as in progress.
+ */
 const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   finished: ['finished', 'ok'],
   stopped: ['stopped', 'idle'],
@@ -57,7 +60,7 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
 
 type Verdict = Schema<'CheckVerdict'>;
 
-/** The task of a run, or of a fleet's coding agent. */
+/** Identifies the task of a run, or of a fleet's coding agent. */
 export type TaskName = { readonly run: string; readonly task: string } | Schema<'FleetTaskName'>;
 
 export const labelOf = (state: string): string => LABELS[state]?.[0] ?? state;

@@ -1,4 +1,4 @@
-/** One run: its figures, its next step, and its tasks as a board, a graph or a list. */
+/** The page of one run of coding agents: its key figures, its next step, and its tasks as a board, a graph or a list. */
 import {
   type Column,
   Empty,

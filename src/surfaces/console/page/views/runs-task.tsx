@@ -1,4 +1,7 @@
-/** One task: why it stands where it does, and each attempt with its checks, diff and transcript. */
+/**
+ * The page of one task of a run: its state and the reason for it, and each attempt with its checks, diff and transcript. An
+ * attempt's `said` is the agent's last message.
+ */
 import {
   Clipped,
   type Column,
@@ -52,7 +55,7 @@ const COLUMNS: readonly Column<Attempt>[] = [
 export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' | 'task'>): View {
   const found = useLive(endpoint('/runs/{run}/tasks/{task}', { run, task: id }));
   const { data } = found;
-  const name = data?.fleetTask ?? { run, task: id }; // a reply through the fleet counts in its budget
+  const name = data?.fleetTask ?? { run, task: id }; // reply through the fleet, if there is one, so that its budget applies
   const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
   const trail = [
     ['Runs', link('/runs')],
@@ -179,7 +182,8 @@ function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): V
 
 function AttemptView({ run, task, attempt }: { readonly run: string; readonly task: Task; readonly attempt: Attempt }): View {
   const { change, outcome, violations } = attempt;
-  const [first] = useState(change === null ? 'transcript' : 'diff'); // a transcript that is being read stays when the diff arrives
+  // Fixed at first, so that the tab does not switch when the diff arrives.
+  const [first] = useState(change === null ? 'transcript' : 'diff');
   const tabs = [
     { id: 'diff', label: 'Diff' },
     { id: 'transcript', label: 'Transcript' },

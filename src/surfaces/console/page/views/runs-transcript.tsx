@@ -1,4 +1,7 @@
-/** What an agent said and did: followed live, or read in pages from the start. */
+/**
+ * The transcript of a coding agent's attempt, with its messages and tool calls. It is followed live, or read in pages from the
+ * start.
+ */
 import {
   clock,
   Empty,
@@ -16,7 +19,7 @@ import {
 } from '../ui.ts';
 import { Ansi } from '../components/ansi.tsx';
 
-/** Of a tool's input or output. The rest is one click away. */
+/** How much of a tool's input or output is shown until the user expands it. */
 const TOOL_CHARS = 600;
 
 export function Transcript(props: {
@@ -77,7 +80,7 @@ function line({ at, type, text, tool, input, ok }: Schema<'TranscriptEvent'>): V
 function Output({ tool, text }: { readonly tool: string | undefined; readonly text: string }): View {
   const [isOpen, setOpen] = useState(false);
   const isCut = !isOpen && tool !== undefined && text.length > 2 * TOOL_CHARS;
-  // Ending at white space cuts no colour sequence in two.
+  // Truncate at white space, so that no ANSI colour sequence is split.
   const shown = isCut ? text.slice(0, TOOL_CHARS).replace(/\s\S*$/, '') : text;
   return (
     <span>

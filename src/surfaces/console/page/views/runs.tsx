@@ -1,4 +1,4 @@
-/** The runs of coding agents: the board of their tasks, and their list. */
+/** The Runs section of the console: the board of all coding tasks, and the list of runs. */
 import {
   type Area,
   Badge,
