@@ -1,7 +1,7 @@
 /** The colours of the console and the HTML report, for the light and the dark theme. */
 import { SHADES } from './page/cells.ts';
 
-/** Name -> light, dark. */
+/** The light and the dark value of each CSS custom property. */
 export const TOKENS: Readonly<Record<string, readonly [light: string, dark: string]>> = {
   bg: ['#f6f8f9', '#0a0d10'],
   panel: ['#ffffff', '#10151a'],
@@ -31,10 +31,10 @@ export const TOKENS: Readonly<Record<string, readonly [light: string, dark: stri
   'old-word': ['#d5dbdf', '#333d45'],
 };
 
-/** In the order of the states of an agent. */
+/** The colour token for each state of a mesh agent, by state number: ready, transit, conflict, frozen, lost and person. */
 const COLORS = ['ready', 'transit', 'conflict', 'frozen', 'ghost', 'lost'] as const;
 
-/** By number of a pixel of `cellMap`: `#rrggbb`. */
+/** The `#rrggbb` colour for each palette index of the mesh map (`cellMap`). `theme` is 0 for light and 1 for dark. */
 export function palette(theme: 0 | 1): readonly string[] {
   const bg = TOKENS['bg']![theme];
   return [
@@ -42,7 +42,7 @@ export function palette(theme: 0 | 1): readonly string[] {
     ...COLORS.flatMap((name, state) =>
       Array.from({ length: SHADES }, (_, shade) => {
         const full = TOKENS[name]![theme];
-        // People are in no operation of milliseconds: there, and dim.
+        // State 5 is a person, who takes no part in timed operations and is dimmed. Only state 0 (ready) has different shades.
         if (state === 5) return mix(full, bg, 0.45);
         return state === 0 ? mix(full, bg, 0.5 + shade / (2 * (SHADES - 1))) : full;
       }),

@@ -30,7 +30,7 @@ export interface MountPoint {
   readonly context: ApiContext;
   /** The origin that `--public-url` names. */
   readonly publicUrl: string | null;
-  /** The person of a request. Throws 401 or 403. */
+  /** Authenticates a request and checks its role. Throws 401 or 403. */
   readonly admit: (http: Http, role: Role) => Promise<Person>;
   /** A signal that is aborted when the response ends, the client leaves, or its credentials expire. */
   readonly lifetime: (http: Http) => AbortSignal;
@@ -45,7 +45,7 @@ export interface AppOptions {
   readonly mounts: readonly Mount[];
   /** Receives the errors that clients see as 500. */
   readonly onError: (error: unknown) => void;
-  /** Treats a response that violates its schema as such an error. For tests. */
+  /** Treats a response that violates its schema as an internal error. For tests. */
   readonly checkResponses?: boolean;
 }
 
@@ -151,7 +151,7 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
   );
 }
 
-/** A copy of the schema that also refuses undocumented fields. */
+/** A copy of the schema that also rejects undocumented fields. */
 function withoutExtraFields(schema: object): object {
   return JSON.parse(JSON.stringify(schema), (_, part) =>
     part?.type === 'object' && part.properties !== undefined ? { additionalProperties: false, ...part } : part,

@@ -25,7 +25,7 @@ const Event = Type.Object({
 const Batch = Type.Array(Event, { maxItems: 1_000 });
 export type CloudEvent = Static<typeof Event>;
 
-/** The `data` of each is its JSON value, or `{}` if it has none. */
+/** The events of a request. The `data` of each is its JSON value or its text, or `{}` if it has none. */
 export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]> {
   const type = mediaType(http.req.header('content-type'));
   const text = await readBody(http, PAYLOAD_BYTES_MAX);
@@ -56,7 +56,7 @@ function dataOf(text: string, type: string): unknown {
   throw new ApiError(415, 'unsupported-media-type', `a fleet takes JSON or text as an event's data, not "${type}"`);
 }
 
-/** Not every SDK encodes, so a stray percent sign stays. */
+/** Not every SDK percent-encodes its headers, so a value that cannot be decoded is kept as it is. */
 function percentDecoded(value: string): string {
   try {
     return decodeURIComponent(value);

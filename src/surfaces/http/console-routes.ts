@@ -1,4 +1,8 @@
-/** `/live` and `/act`, the console's routes outside `/api/v1`: the newest run and the mesh, and actions that restrict or heal. */
+/**
+ * The console's two routes outside `/api/v1`. `GET /live` streams the state of the newest run and of the mesh as NDJSON.
+ * `POST /act` runs a command that restricts or heals, such as `halt`, `freeze` or `heal`, and replies with lines of text
+ * (`says`).
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { callMesh, type DeskAnswer } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
@@ -15,7 +19,7 @@ import { readJson } from './request.ts';
 import { liveMesh } from './routes/mesh.ts';
 
 const LOOK_MS = 500;
-const LIST_MS = 5000; // the file of each run is read for it
+const LIST_MS = 5000; // listing the runs is slow, because it reads the file of each
 const Act = Type.Object({ args: Type.Array(Type.String()), plan: Type.Optional(Type.Boolean()) });
 
 interface Answer {

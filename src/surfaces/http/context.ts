@@ -9,10 +9,10 @@ import type { Person } from './person.ts';
 import { ApiError, errorOfProblem, unwrap } from './errors.ts';
 
 const COMMANDS_MAX = 16;
-const GIT_RETRY_MS = 5_000; // each look for a repository starts git
+const GIT_RETRY_MS = 5_000; // each search for a repository starts git
 
 export interface ContextOptions {
-  /** Its `cwd` selects the repository and the mesh. */
+  /** The process environment. Its `cwd` selects the repository and the mesh. */
   readonly surface: Surface;
   /** The absolute path of the state directory, which need not exist. */
   readonly home: string;
@@ -26,16 +26,19 @@ export interface ApiContext {
   readonly home: string;
   /** The state directory and its cluster, for the functions of `operations/`. */
   readonly deployments: Deployments;
-  /** The runs. Null outside a git repository. */
+  /** The runs of the git repository, or null outside one. */
   repository(): Promise<Fleet | null>;
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
-   * For landing and approving changes: runs `skein` on this state directory, with the person's name in `SKEIN_ON_BEHALF_OF`. Returns its JSON document, or throws
-   * its problem. Pass a client's text only as `--flag=value`, after `--`, or as `stdin`.
+   * Runs the `skein` CLI on this state directory, as for landing and approving changes, with the person's name in
+   * `SKEIN_ON_BEHALF_OF`. Returns the command's JSON document, or throws its error as an `ApiError`. Pass a client's text only as
+   * `--flag=value`, after `--`, or as `stdin`.
    */
   command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
-  /** A value that all requests share. If it has a `close` method, that is called when the server closes. */
+  /**
+   * A value that is created once and shared by all requests. If it has a `close` method, that is called when the server closes.
+   */
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
 }
 

@@ -1,4 +1,4 @@
-/** Errors as RFC 9457 problem details. */
+/** Converts errors to HTTP responses in the form of RFC 9457 problem details. */
 import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
 import { SkeinError } from '../../core/kernel/index.ts';
@@ -17,7 +17,7 @@ export const ProblemDetails = Type.Object({
 });
 export type ProblemDetails = Static<typeof ProblemDetails>;
 
-/** An error whose status and text reach the client. A `SkeinError` does too; any other error is a 500 without details. */
+/** An error whose status and text reach the client, as those of a `SkeinError` do. Any other error is a 500 without details. */
 export class ApiError extends Error {
   readonly problem: ProblemDetails;
 
@@ -39,7 +39,7 @@ export function errorOfProblem(problem: Problem): ApiError {
   return new ApiError(STATUS_OF_KIND[problem.kind], problem.kind, problem.what, problem);
 }
 
-/** The value, or throws the problem. */
+/** Returns the outcome's value, or throws its problem as an `ApiError`. */
 export function unwrap<T>(outcome: Outcome<T>): T {
   if (outcome.ok) return outcome.value;
   throw errorOfProblem(outcome.problem);
@@ -60,7 +60,7 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
   }).flatMap(([status, codes]) => codes.map((code) => [code, Number(status)] as const)),
 );
 
-/** `report` receives an error that is not meant for the client. */
+/** The problem details for any error. An unexpected error is passed to `report`, and the client gets a plain 500. */
 export function problemOf(error: unknown, report: (error: unknown) => void): ProblemDetails {
   if (error instanceof ApiError) return error.problem;
   if (error instanceof ProblemError) return errorOfProblem(error.problem).problem;

@@ -1,4 +1,7 @@
-/** Streamed responses. They pull from their source, so a client that stops reading holds one chunk beyond its socket's buffer. */
+/**
+ * Streamed responses and server-sent events. A stream pulls from its source, so a client that stops reading costs only one chunk
+ * beyond its socket's buffer.
+ */
 
 const HEARTBEAT_MS = 15_000; // below the idle timeouts of common proxies
 
@@ -7,7 +10,7 @@ export interface ServerEvent<T = unknown> {
   readonly event?: string;
   /** A client that reconnects sends the last one as `Last-Event-ID`. */
   readonly id?: string | number;
-  /** Without it, only the client's `Last-Event-ID` moves. */
+  /** An event without data only advances the client's `Last-Event-ID`. */
   readonly data?: T;
 }
 
@@ -17,7 +20,10 @@ export function formatEvent(event: string | undefined, json: string | undefined,
   return `${field('event', event)}${field('id', id)}${field('data', json)}\n`;
 }
 
-/** `chunks` must end when its request is aborted. `heartbeat` is sent when it has been silent for a while. */
+/**
+ * Turns text chunks into a response body. `chunks` must end when its request is aborted. `heartbeat` is sent whenever no chunk
+ * has come for `heartbeatMs`.
+ */
 export function streamOf(
   chunks: AsyncIterable<string>,
   heartbeat: string,

@@ -1,4 +1,4 @@
-/** What the routes that talk to a running fleet share. */
+/** The parameter schemas and request helpers shared by the routes that talk to a running fleet. */
 import { randomUUID } from 'node:crypto';
 import type { FleetConnection } from '../../features/fleet/connection.ts';
 import { remoteAccess } from '../../features/fleet/remote-access.ts';
@@ -25,12 +25,15 @@ export const ContractName = Type.String({ description: 'A type such as shop.even
 export const IDEMPOTENCY = { 'idempotency-key': Type.Optional(Type.String({ minLength: 1 })) };
 export const TRACE = { traceparent: Type.Optional(Type.String()), tracestate: Type.Optional(Type.String()) };
 
-/** The draft standard for the header puts its value in quotes; most clients do not. */
+/** The `Idempotency-Key` header. Its draft standard puts the value in quotes and most clients do not, so both are accepted. */
 export function keyOf(headers: { readonly 'idempotency-key'?: string }): string | undefined {
   return headers['idempotency-key']?.replace(/^"(.+)"$/, '$1');
 }
 
-/** A request with a deadline. A fleet keeps a sender waiting while its queue is full, or its partition has no node. */
+/**
+ * Sends a request to a fleet with a timeout. A fleet can keep a sender waiting while its queue is full, or its partition has no
+ * node.
+ */
 export async function ask<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
   const late = new AbortController();
   const what = `the fleet ${fleet.fleet.name} has not answered within ${ANSWER_MS / 1000} s; the request may still take effect`;
@@ -46,13 +49,14 @@ export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAc
   return remoteAccess((request) => ask(fleet, request, signal));
 }
 
-/** Those of `connectFleet`, with the deadline of `ask`. */
+/** The fleet's methods for observing messages, with the timeout of `askFleet`. */
 export function methodsOf(fleet: FleetConnection, signal: AbortSignal): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
   return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
 }
 
 const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
 
+/** Resolves a contract's type or short name among the fleet's inputs, outputs or actions. Throws 422 if it is unknown. */
 export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, word: string): Promise<string> {
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
     typeNamed(word, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);

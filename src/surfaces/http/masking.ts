@@ -9,7 +9,10 @@ const PAYLOADS = new Set(['data', 'result', 'status', 'attributes']);
 
 export type Mask = (response: unknown) => Promise<unknown>;
 
-/** Null for an operator, whose programs need results, and for an approver, who has to see what is approved. */
+/**
+ * The function that masks a response for this person. Returns null for an operator, whose programs need results, and for an
+ * approver, who has to see what is approved.
+ */
 export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFleet: string | undefined): Mask | null {
   if (roles.includes('operator') || roles.includes('approver')) return null;
   return async (response) => {
@@ -35,7 +38,7 @@ export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFlee
   };
 }
 
-/** Also a string of JSON. */
+/** Whether a value may contain fields: an object, or a string that may be the JSON of one. */
 function mayHaveFields(value: unknown): boolean {
   return typeof value === 'string' ? value.includes('{') : typeof value === 'object' && value !== null;
 }

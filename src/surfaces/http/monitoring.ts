@@ -2,7 +2,10 @@
 import { readReadiness, scrapeMetrics } from '../../operations/index.ts';
 import type { Mount } from './app.ts';
 
-/** `isLocal`: only this machine can reach the server. Otherwise metrics and reasons are for viewers only. */
+/**
+ * `isLocal` says that only this machine can reach the server. Otherwise metrics need the viewer role, and `/readyz` leaves out
+ * its reasons.
+ */
 export function monitoringMount(isLocal: boolean): Mount {
   return ({ app, context, admit }) => {
     const [metrics, readiness] = [
@@ -21,7 +24,7 @@ export function monitoringMount(isLocal: boolean): Mount {
   };
 }
 
-/** Requests that arrive while one is being answered share its answer. */
+/** Wraps `read` so that calls which arrive while one is in progress share its result. */
 function oneAtATime<T>(read: () => Promise<T>): () => Promise<T> {
   let reading: Promise<T> | null = null;
   return () => (reading ??= read().finally(() => (reading = null)));

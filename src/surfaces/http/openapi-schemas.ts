@@ -7,10 +7,13 @@ type Schema = Record<string, unknown>;
 export class NamedSchemas {
   readonly #schemas = new Map<string, Schema>();
 
-  /** A copy in which every schema with a title is a reference. `name` applies if the outermost has no title. */
+  /**
+   * Copies a schema, and replaces every part that has a title with a reference. `name` is used if the outermost schema has no
+   * title.
+   */
   refer(given: object, name?: string): object {
     const { patternProperties, default: fallback, ...schema } = given as Schema;
-    // Generators make a property with a `default` required, also in a request.
+    // Move a `default` into the description, because client generators make such a property required, even in a request.
     if (fallback !== undefined)
       schema['description'] = [schema['description'], `Default: ${JSON.stringify(fallback)}`]
         .filter((part) => typeof part === 'string')
@@ -27,7 +30,7 @@ export class NamedSchemas {
         schema[keyword] = Array.isArray(value) ? value.map((part) => this.refer(part)) : this.refer(value);
     }
     if (Array.isArray(schema['items'])) {
-      // A tuple, as JSON Schema 2020-12 writes it.
+      // Rewrite a tuple in the form of JSON Schema 2020-12.
       Object.assign(schema, { prefixItems: schema['items'], maxItems: schema['items'].length });
       delete schema['items'];
       delete schema['additionalItems'];

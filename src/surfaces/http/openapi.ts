@@ -1,4 +1,4 @@
-/** The OpenAPI 3.1 document of a route table. */
+/** Generates the OpenAPI 3.1 document from the route table. */
 import { STATUS_CODES } from 'node:http';
 import type { TObject } from 'typebox';
 import { ProblemDetails } from './errors.ts';

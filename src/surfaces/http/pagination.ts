@@ -21,7 +21,7 @@ export function encodeCursor(position: unknown): string {
   return Buffer.from(JSON.stringify(position)).toString('base64url');
 }
 
-/** Undefined for the first page. */
+/** The position in a cursor, or undefined for the first page. Throws 400 if the cursor is invalid. */
 export function decodeCursor<T extends TSchema>(cursor: string | undefined, schema: T): Static<T> | undefined {
   if (cursor === undefined) return undefined;
   const position = parsed(Buffer.from(cursor, 'base64url').toString());

@@ -1,11 +1,11 @@
-/** Who makes a request, and what they may do. */
+/** The authenticated caller of an HTTP request, and the roles that decide what they may do. */
 import { hash } from 'node:crypto';
 
 export const ROLES = ['viewer', 'operator', 'approver'] as const;
 export type Role = (typeof ROLES)[number];
 
 export interface Person {
-  /** As the ledger records it. See `recordedName`. */
+  /** The name as the ledger records it. See `recordedName`. */
   readonly name: string;
   readonly roles: readonly Role[];
   /** How the person was authenticated. */
@@ -21,7 +21,9 @@ export function hasRole({ roles }: Person, role: Role): boolean {
   return role === 'viewer' ? roles.length > 0 : roles.includes(role);
 }
 
-/** At most 100 printable ASCII characters without spaces or parentheses. Different texts give different names. */
+/**
+ * Escapes a name to at most 100 printable ASCII characters without spaces or parentheses. Different texts give different names.
+ */
 export function recordedName(text: string): string {
   const name = text.replaceAll(/[^!-~]|[%()~]/gu, (char) => Buffer.from(char).toString('hex').replaceAll(/../g, '%$&'));
   return name.length <= NAME_MAX ? name : `${name.slice(0, NAME_MAX - 33)}~${hash('sha256', text).slice(0, 32)}`;

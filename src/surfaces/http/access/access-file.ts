@@ -1,4 +1,7 @@
-/** Reads the file of `--access`: the identity provider, who has which role, the tokens of programs, and passkeys. */
+/**
+ * Reads the YAML file of the server's `--access` option: the identity provider, the assignment of roles, the tokens of programs,
+ * and whether passkeys are required.
+ */
 import { dirname, resolve } from 'node:path';
 import { InvalidOptionError, messageOf } from '../../../core/kernel/index.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -43,7 +46,7 @@ export async function readAccessFile(path: string, env: Env): Promise<AccessSett
   const { parse } = await import('yaml');
   const secretIn = (file: unknown, at: string): string => readSetting(resolve(dirname(path), text(file, at)), at).trim();
   try {
-    // Every scalar stays text: a subject is often a number of more than 20 digits.
+    // Parse every scalar as text, because a subject is often a number of more than 20 digits.
     const document: unknown = parse(source, { schema: 'failsafe', prettyErrors: true });
     const file = fields(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey']);
     if (file['oidc'] === undefined && file['roles'] !== undefined) throw new Error('roles needs oidc');

@@ -1,10 +1,10 @@
-/** The name and the roles that an identity provider's claims give a person. Pure. */
+/** Derives a person's name and roles from the claims of an OpenID Connect provider. Pure. */
 import { type Person, recordedName, ROLES } from '../person.ts';
 import type { OidcSettings } from './access-file.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
 
-/** `sources` are the ID token and the answer of the UserInfo endpoint, which may each hold part of the claims. */
+/** `sources` are the ID token and the response of the UserInfo endpoint, which may each have part of the claims. */
 export function personOf(
   subject: string,
   sources: readonly Claims[],
@@ -22,12 +22,16 @@ export function personOf(
   return { name: recordedName(email ?? `sub:${subject}`), roles, how: 'oidc' };
 }
 
-/** Microsoft Entra ID sends `xms_edov` in place of the standard claim. */
+/**
+ * The email address in lower case, if the provider has verified it. Microsoft Entra ID sends `xms_edov` in place of the standard
+ * claim.
+ */
 function verifiedEmail({ email, email_verified: standard, xms_edov: ofEntra }: Claims): string | null {
   const verified = standard ?? (ofEntra === '1' || ofEntra);
-  // Some providers send the flag as text. With a colon, an address could pass for `token:NAME`.
+  // Some providers send the flag as text. Colons are rejected, because such an address could pass for `token:NAME`.
   if ((verified !== true && verified !== 'true') || typeof email !== 'string' || !/^[^:]+@[^:]+$/.test(email)) return null;
-  return email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase()); // Unicode's rules would turn the Kelvin sign into k
+  // ASCII only: Unicode's rules would turn the Kelvin sign into k.
+  return email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
 /** A claim's name may be a URL, so it counts as a dotted path only if there is no such claim. */

@@ -1,4 +1,7 @@
-/** Decides which requests the server answers, and gives each a person. */
+/**
+ * Authentication and authorization for the HTTP server: identifies the person behind each request from a bearer token or an
+ * OpenID Connect session, and checks their role and passkey.
+ */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
@@ -35,7 +38,7 @@ export interface Access {
   readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'credentialOf'>;
   /** Adds the middleware and the routes that come before all others. */
   install(app: Hono<HttpEnv>): void;
-  /** Null without valid credentials. Called again from time to time while a stream is open. */
+  /** The person behind a request, or null without valid credentials. It is called again periodically while a stream is open. */
   identify(http: Http): Promise<Person | null>;
   /** Throws if the person may not make this request. */
   authorize(person: Person, role: Role, http: Http): Promise<void>;
@@ -87,7 +90,8 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
       });
     },
     async identify({ env: { incoming, outgoing } }) {
-      // An action is left to finish, so that its caller learns the outcome.
+      // Register GET responses so that they end with the session. Other requests are left to finish, so that their callers learn
+      // the outcome.
       const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.sessionOf(incoming)?.responses : undefined;
       if (open?.has(outgoing) === false) open.add(outgoing.once('close', () => open.delete(outgoing)));
       return personOf(incoming);
@@ -108,7 +112,7 @@ function withRole(person: Person, role: Role): Person {
   throw new ApiError(403, 'forbidden', `this request needs the role ${role}`);
 }
 
-/** `own` are the server's own tokens, which have all roles. */
+/** All accepted tokens with their persons. `own` are the server's own tokens, which have all roles. */
 function holdersOf(
   { tokens }: AccessSettings,
   own: readonly (string | null)[],

@@ -1,4 +1,4 @@
-/** Who is asking. */
+/** The route `GET /me`, which describes the authenticated caller. */
 import { Type } from '../../../core/protocol/index.ts';
 import { ROLES } from '../person.ts';
 import { type Route, route } from '../route.ts';

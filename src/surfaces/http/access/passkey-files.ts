@@ -1,4 +1,7 @@
-/** The public keys of passkeys, one file each. They are read at every use, so deleting a file revokes its passkey at once. */
+/**
+ * Stores the public keys of passkeys in the state directory, one file each. They are read at every use, so deleting a file
+ * revokes its passkey at once.
+ */
 import { hash, randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +13,7 @@ export interface Passkey {
   readonly person: string;
   /** The host name that it is bound to. */
   readonly site: string;
-  /** In base64url, like `publicKey`. */
+  /** The credential id. It is in base64url, like `publicKey`. */
   readonly id: string;
   readonly publicKey: string;
   readonly counter: number;
@@ -41,7 +44,7 @@ function readPasskey(path: string): Passkey {
     const passkey = JSON.parse(readFileSync(path, 'utf8')) as Passkey;
     if (passkey.version === 1 && typeof passkey.publicKey === 'string') return passkey;
   } catch {
-    // reported below
+    // Reported below.
   }
   throw new StorageError(`${path} is damaged or was written by a later version; delete it and register the passkey again`);
 }

@@ -15,7 +15,7 @@ const CHALLENGES_PER_PERSON = 16;
 const REGISTRATION = 'registration';
 
 export interface Passkeys {
-  /** `admit` gives the approver of a request, without asking for a passkey. */
+  /** Adds the routes for registration. `admit` authenticates the approver of a request, without asking for a passkey. */
   install(app: Hono<HttpEnv>, admit: (http: Http) => Person): void;
   /** Throws unless the request has an assertion that was made for exactly this method, URL and body. */
   confirm(person: Person, http: Http): Promise<void>;
@@ -118,7 +118,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       return result.verified ? { ...passkey, counter: result.authenticationInfo.newCounter } : null;
     };
     const used = await verify().catch(() => null);
-    // It may have been revoked meanwhile, and writing its counter would bring it back.
+    // The passkey may have been revoked meanwhile, and writing its counter would bring it back.
     if (used === null || !passkeysOf(person).some(({ id }) => id === used.id)) throw invalid();
     if (used.counter > 0) writePasskey(home, used);
   }
@@ -132,7 +132,7 @@ function invalid(): ApiError {
   });
 }
 
-/** Each challenge counts once, for one person and one purpose. */
+/** The open WebAuthn challenges. Each can be used once, by one person and for one purpose. */
 class Challenges {
   readonly #open = new Map<string, { readonly name: string; readonly purpose: string; readonly until: number }>();
 

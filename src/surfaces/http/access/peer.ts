@@ -1,4 +1,4 @@
-/** Loads an optional peer dependency. */
+/** Loads an optional peer dependency. If the package `name` is not installed, the error says that `setting` needs it. */
 import { SkeinError } from '../../../core/kernel/index.ts';
 
 export async function loadPeer<T>(load: () => Promise<T>, setting: string, name: string): Promise<T> {

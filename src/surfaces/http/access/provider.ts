@@ -1,4 +1,4 @@
-/** The OpenID Connect provider: discovery, and the authorization code flow with PKCE, state and nonce. */
+/** The client for the OpenID Connect provider: discovery, and the authorization code flow with PKCE, state and nonce. */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Configuration } from 'openid-client';
 import { ApiError } from '../errors.ts';
@@ -9,14 +9,17 @@ import { loadPeer } from './peer.ts';
 
 const TIMEOUT_SECONDS = 10;
 
-/** `attempt` is a random value that only the browser keeps. Both methods throw an `ApiError`. */
+/** `attempt` is a random value that identifies one sign-in, and that only the browser keeps. Both methods throw an `ApiError`. */
 export interface Provider {
   authorizationUrl(attempt: string): Promise<string>;
-  /** `query` is that of the request to the redirect URI. */
+  /** Completes a sign-in. `query` is the query string of the request to the redirect URI. */
   finish(attempt: string, query: string): Promise<Person>;
 }
 
-/** Succeeds while the provider is down, and tries again at each sign-in: tokens and the fleet do not depend on it. */
+/**
+ * Succeeds even while the provider is down, because tokens and the fleet do not depend on it. Discovery is then tried again at
+ * each sign-in.
+ */
 export async function openProvider(settings: OidcSettings, redirectUri: string, warn: (line: string) => void): Promise<Provider> {
   const { issuer, clientId, clientSecret } = settings;
   const client = await loadPeer(() => import('openid-client'), 'oidc', 'openid-client@6');
@@ -35,7 +38,7 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
         throw unavailable();
       }));
   await discover().catch(() => {});
-  // Derived instead of stored, so that unfinished sign-ins take no memory.
+  // The state, nonce and PKCE verifier are derived instead of stored, so that unfinished sign-ins take no memory.
   const key = randomBytes(32);
   const derive = (use: string, attempt: string): string =>
     createHmac('sha256', key).update(`${use} ${attempt}`).digest('base64url');
@@ -92,7 +95,7 @@ function unavailable(): ApiError {
   return new ApiError(502, 'provider-unavailable', "The identity provider is not answering. The server's log has the cause.");
 }
 
-/** One line, although part of it may come from the request's query. */
+/** The cause of a failure as one line for the log. It is sanitized, because part of it may come from the request's query. */
 function causeOf(failure: unknown): string {
   const { message, error, cause } = failure as Failure;
   const facts = [message, error, cause?.message || cause?.code, cause?.status].filter(Boolean);

@@ -9,16 +9,16 @@ const PER_PERSON_MAX = 20;
 
 export interface Session {
   readonly person: Person & { readonly expiresAt: number };
-  /** The responses in progress, which end with the session. */
+  /** The responses in progress, which are aborted when the session ends. */
   readonly responses: Set<ServerResponse>;
   readonly timer: NodeJS.Timeout;
 }
 
 export class Sessions {
-  /** By the hash of the id, oldest first. */
+  /** The sessions by the hash of their id, oldest first. */
   readonly #sessions = new Map<string, Session>();
 
-  /** Returns the session's id. At a limit, the oldest session ends. */
+  /** Begins a session and returns its id. If the limit for this person or for all is reached, the oldest session ends. */
   begin(person: Person, lifetimeMs: number): string {
     const own = [...this.#sessions].filter(([, session]) => session.person.name === person.name);
     if (own.length >= PER_PERSON_MAX) this.#end(own[0]![0]);
@@ -32,7 +32,7 @@ export class Sessions {
 
   find(id: string): Session | null {
     const key = keyOf(id);
-    // Timers do not run while the machine is suspended.
+    // Check the expiry here too, because timers do not run while the machine is suspended.
     if (Date.now() >= (this.#sessions.get(key)?.person.expiresAt ?? 0)) this.#end(key);
     return this.#sessions.get(key) ?? null;
   }

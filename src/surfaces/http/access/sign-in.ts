@@ -11,7 +11,7 @@ import { openProvider } from './provider.ts';
 import { type Session, Sessions } from './sessions.ts';
 
 export const CALLBACK = '/auth/callback';
-// With this prefix, no other host of the same domain can set them.
+// With the `__Host-` prefix, no other host of the same domain can set these cookies.
 const SESSION = '__Host-skein-session';
 const ATTEMPT = '__Host-skein-sign-in';
 const ATTEMPT_MS = 600_000;
@@ -24,7 +24,8 @@ export interface SignIn {
 export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
   const provider = await openProvider(settings, origin + CALLBACK, log);
   const sessions = new Sessions();
-  // A browser adds the cookie by itself, also for other ports and hosts of the site. Only the console's page may use it to act.
+  // CSRF protection: a browser also sends the cookie with requests from other ports and hosts of the site. So a request that
+  // changes something may use it only if it comes from the console's origin.
   const idOf = (request: IncomingMessage): string =>
     request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin ? cookieOf(request, SESSION) : '';
 

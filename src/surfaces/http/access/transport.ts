@@ -33,7 +33,7 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
   } catch (error) {
     throw new InvalidOptionError(`${httpsCert} and ${httpsKey} are not a PEM certificate and its key: ${messageOf(error)}`);
   }
-  // Only warnings: a proxy that encrypts again may accept the certificate, and a fleet must still start.
+  // These are only warnings, because a proxy that encrypts again may accept the certificate, and a fleet must still start.
   const name = url.hostname.replaceAll(/[[\]]/g, '');
   if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined)
     warn(`the certificate ${httpsCert} is not valid for ${name}`);
@@ -41,7 +41,7 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
   return { publicUrl: url.origin, tls, behindProxy: false };
 }
 
-/** An https URL, or an http URL of this machine. */
+/** Parses an https URL, or an http URL of this machine. Throws `InvalidOptionError` for any other. */
 export function secureUrl(text: string, setting: string): URL {
   const url = URL.parse(text);
   if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && isLoopback(url.hostname)))) return url;

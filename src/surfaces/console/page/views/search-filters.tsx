@@ -1,8 +1,10 @@
-/** The filters of messages and dead letters. They live in the URL, under the names that the API has for them. */
+/**
+ * The filter bar for messages and dead letters. The filters are kept in the URL, under the names of the API's query parameters.
+ */
 import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, visible } from '../ui.ts';
 import './search.css';
 
-/** Those without a control of their own, which are shown as chips. */
+/** The filters without a control of their own, which are shown as removable chips. */
 const FIELDS = {
   user: 'User',
   key: 'Key',
@@ -39,7 +41,7 @@ type Filter<Name extends string> = Readonly<Partial<Record<keyof typeof FIELDS |
 export type MessageFilter = Filter<'state'>;
 export type LetterFilter = Filter<'fleet' | 'cause'>;
 
-/** It has only the fields that are set. */
+/** The filters that are set in the URL. `more` names further parameters to include. */
 export function useFilter<Name extends string>(...more: readonly Name[]): Filter<Name> {
   const query = useQuery();
   const given = ['q', ...Object.keys(FIELDS), ...more].filter((name) => Boolean(query[name]));
@@ -52,7 +54,7 @@ export function StateFilter(): View {
 
 interface FilterBarProps {
   readonly filter: LetterFilter;
-  /** Further controls, and the fields that they show. */
+  /** Further controls. `shown` lists the filters that they display, which then get no chip. */
   readonly children?: Content;
   readonly shown?: readonly string[];
   readonly actions?: Content;

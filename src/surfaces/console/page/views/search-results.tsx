@@ -1,4 +1,7 @@
-/** A table of messages, with what tells them apart. A key or an attribute is a link that filters by it. */
+/**
+ * A table of messages with their state, user, keys, attributes and last error. A key or an attribute is a link that filters by
+ * it.
+ */
 import {
   Clipped,
   type Column,
@@ -51,7 +54,7 @@ export function MessageTable({ paged, empty, showsFleet = false }: MessageTableP
   );
 }
 
-/** The id is in the query, so that it stays out of the page's title. */
+/** A link to an end user's page. The id is in the query, so that it stays out of the page's title. */
 export function userLink(fleet: string, user: string): string {
   return link(path`/fleets/${fleet}/user`, { user });
 }

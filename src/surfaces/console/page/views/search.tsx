@@ -1,4 +1,4 @@
-/** The search across all fleets, and the views that it leads to. */
+/** The search for messages across all fleets, and the routes to the pages for dead letters and for one end user. */
 import { type Area, Empty, endpoint, link, PageHeader, usePaged, type View } from '../ui.ts';
 import { DeadLetterView } from './dead-letters.tsx';
 import { notices } from './fleets-parts.tsx';
