@@ -1,4 +1,4 @@
-/** Reads and validates the parts of a request. */
+/** Reads the path parameters, query, headers and body of an HTTP request, and validates them against a route's schemas. */
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import type { TObject, TSchema } from 'typebox';
@@ -42,7 +42,7 @@ export function readQuery(http: Http, schema: TObject | undefined): unknown {
   return schema && validated(schema, Object.fromEntries(entries), 'the query');
 }
 
-/** The path parameters or the headers that the schema names. */
+/** Reads and validates the path parameters or the headers that the schema names. */
 export function readFields(schema: TObject | undefined, what: string, read: (name: string) => string | undefined): unknown {
   if (schema === undefined) return undefined;
   const entries = Object.entries<Shape>(schema.properties).flatMap(([name, field]) => {
@@ -52,12 +52,12 @@ export function readFields(schema: TObject | undefined, what: string, read: (nam
   return validated(schema, Object.fromEntries(entries), what);
 }
 
-/** Without parameters, in lower case. */
+/** The media type of a `Content-Type` header, in lower case and without parameters. */
 export function mediaType(header: string | undefined): string {
   return (header ?? '').split(';')[0]!.trim().toLowerCase();
 }
 
-/** May be called again: a passkey is checked against the body before the route reads it. */
+/** Reads the body as text. The result is cached, because a passkey is checked against the body before the route reads it. */
 export function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
   if (!bodies.has(http)) bodies.set(http, receiveBody(http, bytesMax));
   return bodies.get(http)!;
@@ -100,7 +100,10 @@ interface Shape {
   readonly '~kind'?: unknown;
 }
 
-/** Text that cannot be converted stays text, which validation then reports. */
+/**
+ * Converts text to the number or boolean that the schema asks for. Text that cannot be converted stays text, which validation
+ * then reports.
+ */
 function converted(shape: Shape | undefined, text: string): unknown {
   if (shape?.type === 'integer' || shape?.type === 'number') return /^-?\d{1,15}(\.\d+)?$/.test(text) ? Number(text) : text;
   return shape?.type === 'boolean' && ['true', 'false'].includes(text) ? text === 'true' : text;

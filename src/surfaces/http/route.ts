@@ -1,4 +1,4 @@
-/** A route as data. The server, the OpenAPI document and the access tests all derive from it. */
+/** The declarative definition of an API route. The server, the OpenAPI document and the access tests all derive from it. */
 import type { Static, TObject, TSchema } from 'typebox';
 import type { Person, Role } from './person.ts';
 import type { ApiContext } from './context.ts';
@@ -27,20 +27,23 @@ interface Operation<P, Q, H, B, R> {
   /** Below `/api/v1`, such as `/fleets/:fleet`. A client percent-encodes a slash in a parameter. */
   readonly path: string;
   readonly summary: string;
-  /** The least role. With `anyone`, the handler checks a secret of its own, and the query is ignored: a webhook's sender may add one. */
+  /**
+   * The required role. With `anyone`, the handler checks a secret of its own, and the query is ignored, because a webhook's
+   * sender may add one.
+   */
   readonly role: Role | 'anyone';
   readonly params?: P;
   /** Values are converted to the numbers, booleans and arrays that the schema asks for. */
   readonly query?: Q;
-  /** By lower-case name. */
+  /** The schema of the headers, by lower-case name. */
   readonly headers?: H;
-  /** JSON. An empty body counts as `{}`. */
+  /** The schema of the JSON body. An empty body counts as `{}`. */
   readonly body?: B;
   /** Default: 1 MiB. */
   readonly bodyBytesMax?: number;
   /** The media types of a body that the handler reads itself, with `readBody`. */
   readonly consumes?: readonly string[];
-  /** The JSON of the response, or of each event of a stream. */
+  /** The schema of the JSON response, or of each event of a stream. */
   readonly response: R;
   /** The statuses of success; the first is the default. Default: 200. */
   readonly statuses?: readonly (200 | 201 | 202)[];
@@ -75,7 +78,8 @@ export function route<
 
 /**
  * A route that answers with server-sent events. The next event is pulled only when the client has taken the last one. An error of
- * `handle` is an HTTP error; one of the iterable is a last event named `problem`. The iterable must end when `signal` is aborted.
+ * `handle` becomes an HTTP error, and an error of the iterable becomes a last event named `problem`. The iterable must end when
+ * `signal` is aborted.
  */
 export function streamRoute<
   R extends TSchema,

@@ -1,4 +1,7 @@
-/** The messages that a policy holds for approval, in a state directory and in its cluster. */
+/**
+ * The routes that list, approve and reject the messages that a policy holds for approval, in a state directory and in its
+ * cluster.
+ */
 import type { Static } from 'typebox';
 import { COMMENT_CHARS_MAX, type FlowApprovals, requestOf } from '../../../features/flow/approval-store.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -107,7 +110,7 @@ export const APPROVAL_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** In a cluster, the whole data is loaded only for the request `shown`. */
+/** Reads all waiting requests. In a cluster, the complete message data is loaded only for the request with the id `shown`. */
 async function readWaiting(context: ApiContext, shown: string | null): Promise<Reading<Waiting>> {
   const reading = new Reading<Waiting>();
   await reading.addAll(context, async (deployment) => {

@@ -1,4 +1,7 @@
-/** The tasks of all runs and of all fleets' coding agents by state, with their tickets and pull requests. */
+/**
+ * The route for the task board: the tasks of all runs and of all fleets' coding agents in columns by state, with their tickets
+ * and pull requests.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import type { Delivered } from '../../../features/run/index.ts';
@@ -14,14 +17,14 @@ import { ColumnCounts, COLUMNS, orNull, Text, Ticket } from './runs-schemas.ts';
 
 type Column = (typeof COLUMNS)[number];
 
-/** The states of tasks and tickets. Any other is `working`. */
+/** The states of tasks and tickets that belong to each column. Any other state is in the column `working`. */
 const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
   queued: ['waiting', 'ready', 'blocked'],
   'needs-you': ['needs-input', 'held', 'needs-description', 'paused', 'in-review'],
   'not-done': ['open', 'not-done', 'failed', 'unusable', 'cancelled', 'declined', 'stopped', 'interrupted'],
   done: ['landed', 'merged'],
 };
-/** These states of a ticket only repeat the verdict of its task, which is newer. */
+/** In these states a ticket only repeats the result of its task, so the task's own state is more recent. */
 const FROM_VERDICT: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
 
 const Card = Type.Object(
@@ -105,7 +108,7 @@ export function countColumns(states: readonly string[]): Record<string, number> 
   return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
 }
 
-/** No task is in progress in a run that has stopped. */
+/** The state to show for a task. A task that was in progress when its run stopped gets the run's phase instead. */
 export function stateIn(phase: string, state: string): string {
   return (phase === 'interrupted' || phase === 'stopped') && columnOf(state) === 'working' ? phase : state;
 }
@@ -149,7 +152,7 @@ function entryOfFleet({ fleet, agent, work, ticket }: FleetTask): Entry {
   };
 }
 
-/** Looks only at the runs of the cards that are shown. */
+/** Adds the pull request of each card, and the branch on which it has landed. Reads only the runs of these cards. */
 async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
   const runs = new Map<string, Delivered>();
   for (const row of new Set(entries.flatMap(({ of }) => of?.row ?? [])))

@@ -1,4 +1,7 @@
-/** The URL of `ctx.callback`. Its token is the only credential, so no answer says more than the sender needs. */
+/**
+ * The webhook route that completes a handler's `ctx.callback`. The token in its URL is the only credential, so responses reveal
+ * no more than the sender needs.
+ */
 import type { IncomingMessage } from 'node:http';
 import { parseCallbackToken } from '../../../features/flow/callbacks.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -36,7 +39,10 @@ export const CALLBACK_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Senders often leave out the media type of JSON. An empty body is not null, which a handler would take for a missed deadline. */
+/**
+ * Reads the body as JSON if it looks like JSON, because senders often leave out the media type. An empty body becomes `{}`,
+ * because a handler would take null for a timeout.
+ */
 async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
   if (text === '') return {};
@@ -44,7 +50,7 @@ async function readData(http: Http): Promise<unknown> {
   return isJson ? parseJson(text) : text;
 }
 
-/** The errors of a fleet that is unknown or down name directories and hosts. */
+/** Hides the details of an error, because those of a fleet that is unknown or down name directories and hosts. */
 function withoutDetails(error: unknown): false {
   if (!(error instanceof SkeinError) || ['unavailable', 'invalid-data', 'payload-too-large'].includes(error.code)) throw error;
   if (problemOf(error, () => {}).status === 404) return false;

@@ -1,4 +1,4 @@
-/** The cards and reputations of the coding agents that have worked in the repository. */
+/** The route that lists the coding agents that have worked in the repository, with their capabilities and reputations. */
 import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { unwrap } from '../errors.ts';

@@ -1,4 +1,7 @@
-/** Dead letters by cause and by filter, and retrying or dropping many at once. */
+/**
+ * The routes that group dead letters by cause, search them, and retry or drop many at once. To settle a dead letter is to retry
+ * or drop it.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import {

@@ -1,4 +1,7 @@
-/** The dead letters of every host of a state directory, of its newest run, and of the partitions of its cluster. */
+/**
+ * The routes that list, read, retry and drop single dead letters. They cover every host of a state directory, its newest run, and
+ * the partitions of its cluster. To settle a dead letter is to retry or drop it.
+ */
 import type { Static } from 'typebox';
 import { host as own } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -137,6 +140,7 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   });
 }
 
+/** The step to retry from: an empty string for the top, or undefined for the failed step. */
 function startOf({ restart, from }: Static<typeof Start>): string | undefined {
   if (restart === true && from !== undefined) throw new ApiError(422, 'invalid-request', 'pass either restart or from');
   return restart === true ? '' : from;

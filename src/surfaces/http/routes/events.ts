@@ -1,4 +1,4 @@
-/** CloudEvents as the inputs of a fleet. */
+/** The route that accepts CloudEvents as the inputs of a fleet. */
 import { Type } from '../../../core/protocol/index.ts';
 import { BATCH, readCloudEvents, STRUCTURED } from '../cloud-events.ts';
 import { ApiError, problemOf } from '../errors.ts';
@@ -26,7 +26,7 @@ export const EVENT_ROUTES: readonly Route[] = [
         const trace = typeof traceparent === 'string' ? { traceparent, tracestate: tracestate ?? undefined } : headers;
         const key = `cloudevent/${JSON.stringify([source, id])}`;
         try {
-          // One at a time, which keeps their order.
+          // Send them one at a time, which keeps their order.
           ids.push((await sendMessage(fleet, { contract: type, data, key, person: person.name, ...trace }, signal)).id);
         } catch (error) {
           const { status, detail } = problemOf(error, () => {});

@@ -1,4 +1,7 @@
-/** The tasks of fleets beside the runs of the repository. The run of a fleet's task may be here too, and is then listed only once. */
+/**
+ * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet's task is carried out by a run, which may
+ * be in this repository too, and is then listed only once.
+ */
 import type { Static } from 'typebox';
 import { storeVersion } from '../../../features/run/reputation/archive.ts';
 import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
@@ -29,7 +32,10 @@ export interface AllTasks {
   readonly unreadable: readonly string[];
 }
 
-/** The fleet's record stands for a run, unless somebody has continued that run since the fleet's verdict, as with `skein reply`. */
+/**
+ * Reads all runs and fleet tasks. A fleet's task replaces its run, unless that run has continued since the fleet recorded its
+ * result, as with `skein reply`.
+ */
 export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   const [runs, { items, unreadable }, reader] = await Promise.all([
     allDigests(context),
@@ -50,7 +56,7 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   };
 }
 
-/** Null unless the run belongs to a fleet that this server covers. */
+/** The fleet task that a run carries out, or null if it belongs to no fleet that this server covers. */
 export async function ownerOfRun(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
   const runId = (await (await readerOf(context))?.digests([run]))?.[0]?.runId;
   const owner =

@@ -1,4 +1,7 @@
-/** Reviewing the task of a fleet's coding agent, whichever node has its run. A reply or an approval is a message to the fleet. */
+/**
+ * The routes for reviewing a task of a fleet's coding agent, on whichever node it runs. A reply or an approval is sent to the
+ * fleet as a message.
+ */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { continuation, type FoundTask, requireFleet } from '../../../operations/index.ts';

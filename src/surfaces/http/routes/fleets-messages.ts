@@ -1,4 +1,6 @@
-/** The timelines of the messages of a fleet or flow, from what it has committed. */
+/**
+ * The routes that read the timeline of a message of a fleet or flow, and its values and model calls, from the committed records.
+ */
 import { Type } from '../../../core/protocol/index.ts';
 import { loadValue, previewValue } from '../../../features/fleet/inspect/values.ts';
 import { explainTimeline, readModelCall, readTimeline } from '../../../operations/index.ts';

@@ -1,4 +1,4 @@
-/** The responses about fleets, their messages and shards. Times are milliseconds since the epoch. */
+/** The response schemas of the routes for fleets, their messages and shards. Times are milliseconds since the epoch. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { Page } from '../pagination.ts';

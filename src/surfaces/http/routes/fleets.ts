@@ -1,4 +1,4 @@
-/** The fleets, flows and shards of the state directory and its cluster, running or stopped. */
+/** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
 import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
 import { readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
@@ -24,7 +24,7 @@ export const FLEET_ROUTES: readonly Route[] = [
     async handle({ context, query }) {
       const { hosts, unreadable } = listHosts(context.home);
       const notes = [...unreadable];
-      // One that cannot be read must not hide the others.
+      // A fleet that cannot be read becomes a note, so that it does not hide the others.
       const note = (error: unknown): never[] => {
         if (!(error instanceof SkeinError)) throw error;
         notes.push(hideLogins(messageOf(error)));

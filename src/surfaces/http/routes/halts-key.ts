@@ -1,8 +1,11 @@
-/** The server signs only with the key of its state directory, so a role never replaces the key of a named operator. */
+/**
+ * The server signs approvals and resumes only with the key of its state directory, so an HTTP role never replaces the key of a
+ * named operator. This file reports the operations for which that key is not enough.
+ */
 import { ProblemError } from '../../../platform/index.ts';
 import { ApiError } from '../errors.ts';
 
-/** For an approval or a resume. */
+/** Awaits an operation that signs, and turns its demand for another key into a 403 that points to the command line. */
 export function signed<T>(operation: Promise<T>): Promise<T> {
   return operation.catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next.endsWith('--key FILE'))) throw error;

@@ -1,4 +1,7 @@
-/** The active halts of a state directory and of its cluster. */
+/**
+ * The schema of a halt, and the cached list of the active halts of a state directory and its cluster, which the halt routes and
+ * the inbox share.
+ */
 import type { Static } from 'typebox';
 import { activeHalts } from '../../../operations/index.ts';
 import type { HaltRow } from '../../../platform/index.ts';

@@ -1,4 +1,7 @@
-/** Listing, planning, ordering and lifting halts. */
+/**
+ * The routes that list, plan, order and lift halts. A halt is a signed order that stops a scope, such as one fleet, until it is
+ * resumed.
+ */
 import {
   activeHalts,
   haltTarget,
@@ -98,7 +101,7 @@ export const HALT_ROUTES: readonly Route[] = [
     async handle({ context, person, body }) {
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
       const request = { scope: checkedScope(body.scope), level: body.level ?? 'HALTED', reason, key: null };
-      // Over connections of its own, so that a halt never waits for those of other requests.
+      // The halt uses connections of its own, so that it never waits for those of other requests.
       const report = await HALTS.change(context, () =>
         withDeployment(context.deployments.location, haltTarget(request.scope), (one) => orderHalt(one, request, person.name)),
       );

@@ -1,4 +1,7 @@
-/** The firing alerts of hosts and nodes with their runbooks, and the hosts, nodes and partitions that do not work. */
+/**
+ * The alerts of the inbox: firing alert rules with their runbook sections, and the hosts, nodes and partitions that are
+ * unhealthy.
+ */
 import { readFile } from 'node:fs/promises';
 import type { Static } from 'typebox';
 import type { Attention, Health } from '../../../operations/index.ts';
@@ -19,7 +22,7 @@ export const Alert = Type.Object(
 );
 export type Alert = Static<typeof Alert>;
 
-/** The rules are evaluated every ten seconds, so asking more often than this gains little. */
+/** The rules are evaluated every ten seconds, so reading them more often than every five gains little. */
 export const ALERTS = new Source<Alert>('the alerts', 5000, (context, reading) =>
   reading.addAll(context, async (deployment) => {
     const { attention, alerts, unreadable } = await deployment.health();
@@ -35,7 +38,8 @@ function ofAttention({ kind, subject, what, next }: Attention): Alert {
 let runbook: Promise<string> | undefined;
 
 async function ofRule({ subject, rule, detail }: Health['alerts'][number]): Promise<Alert> {
-  runbook ??= readFile(new URL(`../../../../${RUNBOOK}`, import.meta.url), 'utf8').catch(() => ''); // an image may omit the manual
+  // A container image may omit the manual.
+  runbook ??= readFile(new URL(`../../../../${RUNBOOK}`, import.meta.url), 'utf8').catch(() => '');
   const section = (await runbook).split(/^#+ /m).find((text) => text.startsWith(`${rule}\n`));
   const severity = ALERT_RULES.find(({ name }) => name === rule)?.severity ?? 'ticket';
   return { subject, rule, severity, detail, advice: section?.slice(rule.length).trim() ?? '', runbook: `${RUNBOOK}#${rule}` };

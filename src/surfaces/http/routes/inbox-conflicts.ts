@@ -1,4 +1,7 @@
-/** The open conflicts of the memories in a state directory. */
+/**
+ * The routes that list and resolve the open conflicts of the agent memories in a state directory. A conflict consists of entries
+ * (its sides) that contradict each other.
+ */
 import type { Static } from 'typebox';
 import { memory } from '../../../core/contracts/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
@@ -43,7 +46,8 @@ export type Conflict = Static<typeof Conflict>;
 export const CONFLICTS = new Source<Conflict>('the memory conflicts', 1000, async (context, reading) => {
   const memories = listMemories(context.home);
   for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => conflictsOf(context, stored));
-  // A cluster's conflicts are computed by the replicas, which are in the homes of its nodes.
+  // A cluster's conflicts are computed by the replicas, which are in the state directories of its nodes. Report those that cannot
+  // be read here.
   await reading.addAll(context, async (deployment) => {
     if (deployment.kind === 'directory') return [];
     const { database, fleet } = await deployment.link();
@@ -100,7 +104,10 @@ export const CONFLICT_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** The memory is asked, and opened if need be, only when its stored conflicts have changed. */
+/**
+ * The open conflicts of one memory. They are cached, so the memory is queried, and opened if necessary, only when its stored
+ * conflicts have changed.
+ */
 async function conflictsOf(context: ApiContext, stored: StoredMemory): Promise<readonly Conflict[]> {
   const { records } = readStore(stored.store, [[memory.MEMORY_ROOM, 'conflict']]);
   const known = await context.shared(`conflicts ${stored.ledger}`, () => ({ version: '', conflicts: [] as Conflict[] }));

@@ -1,4 +1,7 @@
-/** How the inbox reads its sources: a failure stays visible, and a costly source is read less often. */
+/**
+ * Cached reading of the sources of the inbox, such as approvals, halts and dead letters. A source that fails is reported instead
+ * of looking empty, and a slow source is read less often.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -7,21 +10,25 @@ import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 
-/** Reading takes about a twentieth of the time at most, however many people watch. */
+/**
+ * The pause after a read is this multiple of its duration, so reading takes about 5% of the time at most, however many clients
+ * watch.
+ */
 const PAUSE_PER_READ = 20;
 const PAUSE_MS_MAX = 10_000;
-/** A slower read continues in the background, and the caller gets the previous result. */
+/** How long a caller waits for a refresh. A slower read continues in the background, and the caller gets the previous result. */
 const WAIT_MS = 500;
 const DEADLINE_MS = 10_000;
 
 export const Texts = Type.Array(Type.String());
 export const Unreadable = Type.Array(Type.String(), { description: 'The sources that could not be read, and why' });
 
+/** The result of one read: the items that were found, and a message for each place that could not be read. */
 export class Reading<T> {
   readonly items: T[] = [];
   readonly unreadable: string[] = [];
 
-  /** `place` names the source if it fails. */
+  /** Adds the items that `read` returns. If it throws, `place` is reported as unreadable. */
   async add(place: string, read: () => readonly T[] | Promise<readonly T[]>): Promise<void> {
     try {
       for (const item of await read()) this.items.push(item);
@@ -42,7 +49,7 @@ export class Reading<T> {
     this.unreadable.push(hideLogins(`${place} could not be read: ${messageOf(error)}`));
   };
 
-  /** The error for an item that was not found, which proves nothing while a source is unreadable. */
+  /** The error for an item that was not found. It is a 503 while a source is unreadable, because the item may be there. */
   missing(status: number, code: string, detail: string): ApiError {
     if (this.unreadable.length === 0) return new ApiError(status, code, detail);
     return new ApiError(503, 'unreadable', 'the item was not found, but not every source could be read', {
@@ -73,7 +80,7 @@ export class Source<T> {
     [this.#name, this.#everyMs, this.#fill] = [name, everyMs, fill];
   }
 
-  /** A recent reading, which all requests share. */
+  /** A recent result, which all requests share. */
   async read(context: ApiContext): Promise<Pick<Reading<T>, 'items' | 'unreadable'>> {
     const cache = this.#caches.get(context) ?? { last: null, dueAt: 0, attempt: null };
     this.#caches.set(context, cache);
@@ -87,7 +94,7 @@ export class Source<T> {
     return { items, unreadable: [...unreadable, `${this.#name} could not be read within ${DEADLINE_MS / 1000} s`] };
   }
 
-  /** Runs an action. The next `read` shows its effect. */
+  /** Runs an action and then clears the cache, so that the next `read` shows its effect. */
   change<R>(context: ApiContext, action: () => Promise<R>): Promise<R> {
     return action().finally(() => this.#caches.delete(context));
   }

@@ -1,4 +1,4 @@
-/** One list of everything that needs a person, most urgent first. */
+/** The route for the inbox: one list of everything that needs a person's attention, most urgent first. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
@@ -15,7 +15,7 @@ import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { Source } from './inbox-sources.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
-/** By urgency, except that an alert of the severity `ticket` comes last. */
+/** In order of urgency, except that an alert of the severity `ticket` comes last. */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
 
 function itemOf<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {

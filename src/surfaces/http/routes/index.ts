@@ -20,7 +20,7 @@ import { SERVER_ROUTES } from './server.ts';
 import { USER_ROUTES } from './users.ts';
 
 export const ROUTES: readonly Route[] = [
-  // One area on each line.
+  // One group of routes on each line.
   ...SERVER_ROUTES,
   ...INBOX_ROUTES,
   ...LETTER_GROUP_ROUTES,

@@ -1,4 +1,7 @@
-/** What the routes that read ledgers share. */
+/**
+ * The paging that the routes which search ledgers share. A request scans a bounded number of entries, and its cursor has the
+ * position in each ledger.
+ */
 import type { TSchema } from 'typebox';
 import { type LedgerSource, type ReadEntry, searchLedgers } from '../../../operations/ledger/index.ts';
 import { Type } from '../../../core/protocol/index.ts';

@@ -1,4 +1,4 @@
-/** Verifies every ledger of the state directory and its cluster. */
+/** The route that verifies every ledger of the state directory and its cluster. Concurrent requests share one verification. */
 import { type CombinedVerification, verifyEverything } from '../../../operations/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
