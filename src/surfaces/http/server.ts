@@ -1,4 +1,4 @@
-/** The listening server of `skein console` and `skein up --listen`. */
+/** Starts the HTTP server of `skein console` and `skein up --listen`. */
 import type { RequestListener, Server, ServerResponse } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
 import { createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
@@ -30,7 +30,7 @@ export interface ServeOptions extends ContextOptions, Pick<AppOptions, 'access'>
 export interface ApiServer {
   /** Such as `http://127.0.0.1:4100`. */
   readonly origin: string;
-  /** The console's address, with a secret. */
+  /** The URL for opening the console. It may contain a secret token. */
   readonly url: string;
   readonly server: Server;
   close(): Promise<void>;
@@ -45,14 +45,15 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     ((error: unknown) =>
       surface.stderr.write(`skein: a request failed: ${error instanceof Error ? error.stack : String(error)}\n`));
   const app = await createApp(context, { ...options, routes, onError, mounts: [mountConsoleRoutes, ...mounts] });
-  // A fleet's own code runs in this process, and must keep the standard Request and Response.
+  // Do not replace the global `Request` and `Response`, because a fleet's own code runs in this process.
   const answer = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
   const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBES.has(url);
   const guard: GuardOptions = {
     ...access.guard,
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
-    // A scraper or a kubelet names this machine in ways that cannot be known here. Nor can the name of a tunnel for callbacks.
+    // Skip the check of the Host header for probes and callbacks. The names by which a scraper, a kubelet or a tunnel reaches
+    // this machine cannot be known here.
     anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
     refuse,
     onError,

@@ -1,7 +1,9 @@
-/** Polls a value once for all who watch it. A watcher that falls behind skips to the newest value. */
+/**
+ * Polls the response of a live route once for all clients that watch it. A client that falls behind skips to the newest value.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** A slow read is repeated less often, so that watching takes a small share of a fleet's event loop. */
+/** The pause after a slow read is this multiple of its duration, so that watching takes a small share of a fleet's event loop. */
 const PAUSE_PER_READ = 4;
 const PAUSE_MS_MAX = 5_000;
 

@@ -1,4 +1,4 @@
-/** The bearer tokens of a server. */
+/** Creates and reads the bearer tokens of the HTTP server. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,10 @@ export function newToken(): string {
   return randomBytes(24).toString('base64url');
 }
 
-/** `SKEIN_API_TOKEN`, else the token that all servers of a state directory share. Null if that directory does not exist. */
+/**
+ * The token for programs: `SKEIN_API_TOKEN`, or else the one in the state directory, which all its servers share. Returns null if
+ * that directory does not exist, or the token cannot be created.
+ */
 export function programToken(home: string, env: Readonly<Record<string, string | undefined>>): string | null {
   const given = env['SKEIN_API_TOKEN'] ?? '';
   if (given !== '') return checked(given, 'SKEIN_API_TOKEN');
@@ -19,7 +22,7 @@ export function programToken(home: string, env: Readonly<Record<string, string |
   try {
     if (!existsSync(path)) create(path);
   } catch (error) {
-    // A read-only copy can still be viewed.
+    // A read-only copy of a state directory can still be viewed, without this token.
     if (['EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) return null;
     throw error;
   }
@@ -30,7 +33,7 @@ function create(path: string): void {
   const draft = `${path}.${process.pid}`;
   writeFileSync(draft, `${newToken()}\n`, { mode: 0o600, flush: true });
   try {
-    linkSync(draft, path); // of two servers that start together, one wins
+    linkSync(draft, path); // if two servers start together, only one link succeeds
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') renameSync(draft, path); // not every file system has hard links
   } finally {

@@ -1,4 +1,4 @@
-/** Ledgers: their list, a search, and one entry with its proof. */
+/** The routes that list the ledgers, search one, and read an entry with its inclusion proof. */
 import { listLedgers } from '../../../operations/index.ts';
 import { bodyOf, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -100,7 +100,7 @@ async function ledgerNamed(context: ApiContext, name: string): Promise<LedgerSou
   return found;
 }
 
-/** By name, with partitions in ascending order and the newest run first. */
+/** The sort key of a ledger: by name, with partitions in ascending order and the newest run first. */
 function orderOf(name: string): readonly [string, number] {
   const [, group = name, number = -1] = /^(.*)\/(\d{1,15})$/.exec(name) ?? [];
   return [group, group === 'run' ? -Number(number) : Number(number)];

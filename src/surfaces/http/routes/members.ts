@@ -1,4 +1,4 @@
-/** The members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
+/** The routes for the members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
 import { meshOf } from '../../../features/fleet/client.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ContractName, IDEMPOTENCY, InFleet, keyOf, typeIn } from '../fleet-requests.ts';
@@ -186,7 +186,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
     }),
     async handle({ context, params, headers, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
-      // Joined processes may act on types that the fleet's own agents do not have.
+      // A full type name is not looked up, because external processes that have joined may act on types that the fleet's own
+      // agents do not have.
       const type = contract.includes('.') ? contract : await typeIn(fleet, 'actions', contract);
       const key = keyOf(headers);
       return meshOf(fleet).actByType(type, data, { ...options, signal, ...(key === undefined ? {} : { idempotencyKey: key }) });

@@ -1,4 +1,7 @@
-/** The memories of the state directory. An operator sees what `skein memory recall` sees, and anyone else only the scope `universal`. */
+/**
+ * The routes that list and search the agent memories of the state directory. An operator sees what `skein memory recall` sees,
+ * and anyone else only the scope `universal`.
+ */
 import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, notFound } from '../errors.ts';
@@ -82,7 +85,8 @@ export const MEMORY_ROUTES: readonly Route[] = [
         const { found, gaps, records } = await opened.recallRecords({ text: q, limit, hops: 1, scopes });
         const items = found.flatMap((hit, i) => {
           const record = records[i];
-          if (record == null || !mayRead(hit.scope)) return []; // erased meanwhile, or reached by a link
+          // Erased meanwhile, or a private entry that was reached through a link.
+          if (record == null || !mayRead(hit.scope)) return [];
           const { tags, changed: changedAt, values: versions, sources, origin, imported } = record;
           return { ...hit, tags, changedAt, versions, sources, origin, importedAuthor: imported?.author ?? null };
         });

@@ -1,4 +1,6 @@
-/** The numbered mesh of `skein mesh up`. */
+/**
+ * The route that reports the state of the mesh of numbered agents that `skein mesh up` runs, for the console's map and charts.
+ */
 import type { Static, TProperties, TSchema } from 'typebox';
 import { callMesh, meshIsLive } from '../../../features/mesh/index.ts';
 import { meshPlace } from '../../../platform/index.ts';
@@ -11,6 +13,10 @@ const [Texts, Counts] = [Type.Array(Text), Type.Array(Count)];
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 const open = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });
 
+/**
+ * The last operation, in which the agents act at a `target` time. `verb` is its command. `told` counts the agents that were sent
+ * the operation, and `offUs` is the delay of their commits in microseconds.
+ */
 const Operation = open({
   verb: Text,
   text: Text,

@@ -1,4 +1,6 @@
-/** The state of a message, the search by attributes, and the stream that a handler writes. */
+/**
+ * The routes that read the state of a message, search messages by their attributes, and follow the stream that a handler writes.
+ */
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import { remoteAccess } from '../../../features/fleet/remote-access.ts';
 import type { MessageAccess } from '../../../features/flow/message-access.ts';
@@ -89,10 +91,13 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** All readers of a fleet share a few long polls. */
+/** All stream readers of a fleet share one `MessageAccess`, and so a few long polls. */
 const readers = new WeakMap<FleetConnection, MessageAccess>();
 
-/** Resolves at the first read, which follows the checks of the message, the agent and the cursor, so that those fail with a status. */
+/**
+ * Opens a stream. It resolves only at the first read, after the message, the agent and the cursor have been checked, so that
+ * those errors get an HTTP status.
+ */
 async function follow(
   fleet: FleetConnection,
   id: string,

@@ -1,4 +1,4 @@
-/** The filter and the rows that the search of messages and that of dead letters share. */
+/** The schemas of the filter and the result rows, which the searches for messages and for dead letters share. */
 import { Type } from '../../../core/protocol/index.ts';
 import { MessageState } from './fleets-schemas.ts';
 

@@ -1,4 +1,4 @@
-/** Searching the messages of fleets and flows, and cancelling those that match. */
+/** The routes that search the messages of fleets and flows, and cancel those that match. */
 import { Type } from '../../../core/protocol/index.ts';
 import type { SearchOptions } from '../../../features/fleet/index.ts';
 import {
@@ -16,7 +16,7 @@ import { type Route, route } from '../route.ts';
 import { MessageState } from './fleets-schemas.ts';
 import { FILTER, MessageRow, Notes } from './message-search-schemas.ts';
 
-/** After this a search answers with what is indexed, and says so. */
+/** How long a search waits for the index to catch up. It then answers with what is indexed, and says so. */
 const INDEX_WAIT_MS = 10_000;
 
 const Text = Type.String();

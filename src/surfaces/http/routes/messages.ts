@@ -1,4 +1,4 @@
-/** A running fleet's contracts; sending, awaiting, signalling and cancelling a message. */
+/** The routes that list a running fleet's contracts, and that send, await, signal and cancel a message. */
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
@@ -153,7 +153,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     }),
     async handle({ context, person, params: { fleet: name, ...target }, headers, body, signal }) {
       const fleet = await context.fleet(name);
-      // Not null, which a handler would take for a missed deadline.
+      // The default is `{}`, because a handler would take null for a timeout.
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
       const key = keyOf(headers);
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));

@@ -1,4 +1,4 @@
-/** A fleet's output log as server-sent events. The client keeps the cursor. */
+/** The route that streams a fleet's output log as server-sent events. The client keeps the cursor. */
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import type { FleetClient } from '../../../features/fleet/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -69,7 +69,7 @@ function refuseGap(page: Outputs, cursor: number): Outputs {
 
 const reads = new WeakMap<FleetConnection, Map<number, Promise<Outputs>>>();
 
-/** Clients that have caught up wait in one request. */
+/** Waits for the outputs after a cursor. All clients at the same cursor share one request to the fleet. */
 function nextPage(fleet: FleetConnection, after: number): Promise<Outputs> {
   const open = reads.get(fleet) ?? new Map<number, Promise<Outputs>>();
   reads.set(fleet, open);

@@ -1,4 +1,4 @@
-/** The active policy, and the policy decisions that the ledgers record. */
+/** The routes that read the active policy, and the policy decisions that the ledgers record. */
 import { listLedgers } from '../../../operations/index.ts';
 import { decisionIn } from '../../../operations/ledger/index.ts';
 import { PolicyFiles, policyState } from '../../../platform/index.ts';
@@ -99,7 +99,10 @@ export const POLICY_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** By decision id and reason. The ledger names few rules, but the gate of the active policy records its recent decisions in full. */
+/**
+ * The rules behind recent decisions, by decision id and reason. The ledger names few rules, but the gate of the active policy
+ * records its recent decisions in full.
+ */
 function recordedRules(home: string): ReadonlyMap<string, readonly string[]> {
   const recorded = new PolicyFiles(home).decisions(RECORDED_MAX) as readonly Recorded[];
   return new Map(recorded.map(({ action, reason, policies = [] }) => [`${action.kind}/${action.id} ${reason}`, policies]));

@@ -1,4 +1,6 @@
-/** The files and diffs of a change in pages, for the attempt of a run and for the task of a fleet. */
+/**
+ * The schemas and paging for the files and diffs of a change, shared by the routes for a run's attempts and for a fleet's tasks.
+ */
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -73,7 +75,7 @@ export async function pageOfDiff(file: ChangedFile, read: () => FilePatch | Prom
   return { items: hunks, next: next === null ? null : encodeCursor(next), omitted: null };
 }
 
-/** A reason is a sentence. The path must stand in it by itself, and not as part of a longer one. */
+/** Whether a reason for review, which is a sentence, mentions this path by itself and not as part of a longer one. */
 function namesPath(detail: string, path: string): boolean {
   const around = detail.split(path);
   return around.some((after, i) => i > 0 && /(?:^|[\s("'`])$/.test(around[i - 1]!) && /^(?:$|[\s:,;)"'`])/.test(after));

@@ -1,4 +1,4 @@
-/** A person's message and line comments, as the one reply that an agent receives. */
+/** Combines a reviewer's message and line comments into the single reply that a coding agent receives. */
 import type { Static } from 'typebox';
 import { work } from '../../../core/contracts/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -25,7 +25,7 @@ export const Reply = Type.Object(
   { title: 'TaskReply', description: 'Needs `text` or `comments`', additionalProperties: false },
 );
 
-/** In Markdown. Throws 422 if it is empty or too long. */
+/** The reply as Markdown. Throws 422 if it is empty or too long. */
 export function formatReply({ text, comments = [] }: Static<typeof Reply>): string {
   const reply = [...(text === undefined ? [] : [text]), ...comments.map(formatComment)].join('\n\n');
   if (reply === '') throw new ApiError(422, 'invalid-request', 'a reply needs "text" or "comments"');

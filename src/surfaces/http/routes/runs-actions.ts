@@ -1,6 +1,6 @@
 /**
- * What a person can do to a run. Deciding and landing may open the run and execute its checks, so they run as commands in processes of
- * their own.
+ * The routes that change a run of coding agents: adding, cancelling and replying to a task, approving or rejecting a change, and
+ * landing. Deciding and landing may open the run and execute its checks, so they run as CLI commands in child processes.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -94,7 +94,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const [text, id] = [formatReply(body), body.id ?? randomUUID()];
       const { run, task } = params;
       await findTask(context, params);
-      // If it has to resume the run, the command lasts as long as the run does.
+      // If the command has to resume the run, it lasts as long as the run does. So poll for the reply instead of awaiting the
+      // command.
       const command = context.command(person, ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task]);
       for (;;) {
         await Promise.race([command.then(() => sleep(POLL_MS)), sleep(POLL_MS, null, { signal })]);

@@ -1,4 +1,4 @@
-/** The transcript and the diff of one attempt at a task, in pages. */
+/** The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number. */
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/evidence/changed-files.ts';
 import { storedOutput } from '../../../features/run/stored-output.ts';
@@ -107,12 +107,12 @@ async function findAttempt(context: ApiContext, which: Which) {
   return { ...found, attempt };
 }
 
-/** Only a change that an attempt's record names can be read. One that contains a secret is named by none. */
+/** Only the commit in an attempt's record can be read. A change that contains a secret is never recorded there. */
 async function findChange(context: ApiContext, which: Which) {
   const { fleet, task, attempt } = await findAttempt(context, which);
   const [{ repository }, { change }] = [fleet, attempt];
   if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
-  // A page asks for many files of one change.
+  // Cache the last list of files, because the console asks for many diffs of one change.
   const last = await context.shared('changed files', () => ({ change: '', files: [] as ChangedFile[] }));
   const files = last.change === change ? last.files : unwrap(await changedFiles(repository, change));
   Object.assign(last, { change, files });

@@ -1,4 +1,6 @@
-/** The runs of the served repository, as all routes for runs read them. */
+/**
+ * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
+ */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -14,6 +16,7 @@ import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
 export const OF_RUN = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
 export const OF_TASK = { ...OF_RUN, task: Type.String() };
 
+/** A summary of one run, with what the run list, the board and the inbox show. */
 export interface Digest {
   readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
   readonly runId?: RunSnapshot['runId'];
@@ -25,19 +28,21 @@ export interface Digest {
   readonly questions: readonly Question[];
 }
 
-/** Null outside a git repository. */
+/** The shared reader of the repository's runs, or null outside a git repository. */
 export async function readerOf(context: ApiContext): Promise<RunReader<Digest> | null> {
   const fleet = await context.repository();
   return fleet && context.shared('runs', () => new RunReader(fleet.repository, digestOf));
 }
 
-/** Newest first; none outside a git repository. */
+/** The summaries of all runs, newest first. Empty outside a git repository. */
 export async function allDigests(context: ApiContext): Promise<Digest[]> {
   const reader = await readerOf(context);
   return reader === null ? [] : reader.digests(await reader.numbers());
 }
 
-/** Only in a git repository. */
+/**
+ * The shared reader of where the runs' changes went: pull requests and the checked-out branch. Call it only in a git repository.
+ */
 export function deliveriesOf(context: ApiContext): Promise<Deliveries> {
   return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
 }

@@ -1,4 +1,4 @@
-/** The documents of the routes for runs. Costs are in millionths of a USD. */
+/** The response schemas of the routes for runs of coding agents. Costs are in millionths of a USD. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 

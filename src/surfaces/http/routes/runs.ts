@@ -1,4 +1,4 @@
-/** Runs of coding agents and their tasks. */
+/** The routes that read the runs of coding agents and their tasks. */
 import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -213,7 +213,7 @@ function runOf({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered)
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(stateOf)) states[state] = (states[state] ?? 0) + 1;
-  // Agents that are running report their usage before it is charged.
+  // Include the usage that running agents have reported, which is not charged yet.
   const usages = [
     ...Object.values(view.run.used ?? {}),
     ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),

@@ -1,4 +1,4 @@
-/** What this server covers, and who is asking. */
+/** The route that describes the server (its state directory, repository and cluster) and the authenticated caller. */
 import { Type } from '../../../core/protocol/index.ts';
 import { ROLES } from '../person.ts';
 import { type Route, route } from '../route.ts';

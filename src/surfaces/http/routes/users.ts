@@ -1,4 +1,4 @@
-/** Erasing and exporting an end user. The id is in the body, so that no access log keeps it. */
+/** The routes that erase and export an end user's data. The user's id is in the body, so that no access log keeps it. */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
 import { InFleet } from '../fleet-requests.ts';
