@@ -1,4 +1,7 @@
-/** Reports an input that was ignored because its idempotency key belongs to the message `first`, which has other data. */
+/**
+ * Warns that a flow has ignored an input, because its idempotency key belongs to the earlier message `first`, which has different
+ * data.
+ */
 export function warnOfConflict(type: string, first: string): void {
   process.emitWarning(`a ${type} was ignored: message ${first} has its idempotency key, but different data`, 'SkeinWarning');
 }

@@ -1,4 +1,7 @@
-/** The areas of the console. Every export is an `Area`. */
+/**
+ * The registry of the console's areas. Each export is an `Area`: one feature, with the views and other parts that it adds to the
+ * page.
+ */
 
 // Inbox and halts
 export { HALT } from './halt.tsx';
